@@ -16,14 +16,16 @@
 struct store;
 struct vacuum_outcome;
 
-/* ---- the shard sets that a replica uses; 0 = none ---- */
+/* ---- the shard sets that a replica refers to; 0 = none ---- */
 struct shard_set_uses {
-    uint64_t by_superblock;
-    uint64_t by_conversion; /* the target of a running conversion; after an interrupted swap, what the former files name */
+    uint64_t by_superblock; /* the shard set that has the records of its stubs */
+    /* The shard set for which a conversion is running. If a conversion was interrupted while it replaced the files, this is the
+     * shard set of the former files. */
+    uint64_t by_conversion;
 };
-/* Returns the shard sets that the replica uses. Both are read at one instant, so the target of a conversion that is just ending is
- * in one of them. After an error, the caller knows nothing of the replica's files. Each change is signalled through
- * store_on_change(). Any thread; does not block. */
+/* Returns the shard sets that the replica refers to. Both fields are read at one instant, so the new shard set of a conversion that
+ * is just ending is in one of them. After an error, the caller knows nothing of the replica's files. Each change is signalled
+ * through store_on_change(). Any thread; does not block. */
 int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_uses *out);
 /* Returns whether damage has removed blobs from the replica without a trace of their keys. Any thread; does not block. */
 bool store_has_lost_stubs(struct store *s, uint32_t volume_id);
@@ -51,31 +53,32 @@ typedef int conversion_use_fn(void *arg, struct bytes record);
 /* What store_convert() is to do, and the callbacks through which it reaches the rest of the server. */
 struct conversion {
     uint32_t volume_id;
-    uint64_t shard_set; /* the target; 0 = every record is stored whole */
+    uint64_t shard_set; /* the *target*, for which the replica is rewritten; 0 = every record is stored whole */
     /* Receives the number of bytes read so far, may sleep, and cancels by returning an error. It is first called when
      * store_shard_set_uses() shows the target, and before anything is read. */
     int (*progress)(void *arg, uint64_t bytes);
     /* Passes each peer replica's live record of the key to use(), until that returns 0. It is called for a stub whose record the
      * shards cannot supply. Returns 0 if a record was used. May be NULL. */
     int (*fetch)(void *arg, uint64_t key, conversion_use_fn *use, void *use_arg);
-    /* Called just before the swap. It must return 0 only if every holder of the target confirms an intact shard. */
+    /* Called just before the new files replace the old. It must return 0 only if every server that stores a shard of the target
+     * confirms that the shard is intact. */
     int (*confirm)(void *arg);
-    /* If this callback is not NULL, the conversion *seeds* a replica that is being backfilled in `generation` and is not coded. The
-     * callback fetches stubs from the source of the backfill, as by store_list_stubs(), and they become the new table. All that the
-     * replica has stored follows the table as if it were newer. Only such a conversion changes the digest. It needs no shard, and
-     * no confirmation by a holder. */
+    /* If this callback is not NULL, the conversion *seeds* a replica that is not coded and is being backfilled, that is, filled
+     * from another replica. The callback fetches that replica's stubs, as by store_list_stubs(), and they become the new table. All
+     * records that are already here follow the table as if they were newer. Only such a conversion changes the digest, by which
+     * replicas are compared. It needs no shard, and no confirmation. */
     int (*seed)(void *arg, struct stub_page *page);
-    uint32_t generation;
+    uint32_t generation; /* for a seed: the generation of the replica set in which the backfill runs */
     /* A conversion copies recently deleted versions to the trash, and fails with DFS_EUNAVAILABLE while their shards are offline.
      * Once this time has passed since the first such failure, it gives those versions up instead. */
     uint64_t outage_wait_ms;
     void *arg;
 };
-/* Rewrites the replica as a vacuum does, while reads and writes continue. A live record that the target's catalog has in the same
- * version becomes a stub, and any other is stored whole. The replica is unchanged after an error, unless the swap itself has
- * failed. DFS_EBUSY: try again, because a vacuum or a reader of the files is at work, or the digest is not known yet. DFS_ESTALE:
- * the digest would have changed, or the replica's role has. DFS_EVERSION: the volume is not of version 3. DFS_ECANCELLED,
- * DFS_ENOSPC, DFS_EREADONLY, or the error of confirm(). out->why may say more. */
+/* Rewrites the replica as a vacuum does, while reads and writes continue. A live record that the target contains in the same
+ * version becomes a stub, and any other is stored whole. The replica is unchanged after an error, unless the replacement of its
+ * files has itself failed. DFS_EBUSY: try again, because a vacuum or a reader of the files is at work, or the digest is not known
+ * yet. DFS_ESTALE: the digest would have changed, or the replica's role in its set has changed. DFS_EVERSION: the volume is not of
+ * version 3. DFS_ECANCELLED, DFS_ENOSPC, DFS_EREADONLY, or the error of confirm(). out->why may say more. */
 [[nodiscard]] int store_convert(struct store *s, const struct conversion *c, struct vacuum_outcome *out);
 
 #endif

@@ -1,8 +1,8 @@
 /* Adds data directories to a running store, and releases them.
  *
  * The store has a table of slots, whose number only grows.  A directory keeps its slot, and so its index, for as long as it is in
- * use.  A released directory stays in its slot until another one takes it, and its struct is freed only with the store.  Readers of
- * the table therefore need no lock, and the strings of struct location_info stay valid.
+ * use.  A directory that is *released*, or taken out of use, stays in its slot until another one takes it, and its struct is freed
+ * only with the store.  Readers of the table therefore need no lock, and the strings of struct location_info stay valid.
  *
  *   store_dirs_open() ... store_dir_publish() -> JOINING -> store_dir_serve() -> IN_USE <-> store_dir_fence() <-> FENCED
  *   FENCED -> store_dir_unlist(), store_dir_close() -> CLOSING -> (its thread) -> CLOSED
@@ -44,14 +44,15 @@ int store_dir_publish(struct disk_location *loc, uint32_t index);
  * the directory must be released.  Blocks. */
 int store_dir_serve(struct store *s, uint32_t index);
 
-/* Lists the directories again, and returns store_count_unserved().  A directory whose disk hangs keeps its last result.  Blocks. */
+/* Lists the directories again, and returns how many volumes this one has that are present but not served, such as unmounted ones.
+ * A directory whose disk hangs keeps its last result.  Blocks. */
 uint32_t store_dir_count_unserved(struct store *s, uint32_t index);
 /* Fences the directory, or lifts its fence.  While a directory is fenced, no volume can be added to it. */
 void store_dir_fence(struct store *s, uint32_t index, bool fenced);
 /* Removes the volumes of a fenced directory from the store, without touching the disk.  After DFS_ENOMEM nothing has changed. */
 int store_dir_unlist(struct store *s, uint32_t index);
 /* After store_dir_unlist(), starts a thread that closes all files of the directory.  The state becomes CLOSED when no thread uses
- * the directory any more, which takes as long as its disk hangs.  Until then no other disk may be served at that path, because a
+ * the directory any more, which cannot happen while its disk hangs.  Until then no other disk may be served at that path, because a
  * thread that resumes could change the files there. */
 void store_dir_close(struct store *s, uint32_t index);
 /* Sets location_info.awaited, which says that a new disk is expected at the path of a released directory. */

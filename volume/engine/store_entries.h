@@ -1,7 +1,8 @@
 /* Lists and reads the versions of a replica while writes continue, for local reconciliation and for requests from peer replicas.
  *
- * A *version* is a record or a tombstone, and an *entry* describes one without its data. When the digests of two replicas differ
- * (store_replica.h), reconciliation uses these calls to find the keys that differ and to fetch their records:
+ * A *version* is a record or a tombstone, and an *entry* describes one without its data. A replica's *digest* is a sum of hashes of
+ * its live records, also kept per *bucket* of keys (store_replica.h). When the digests of two replicas differ, the repair uses
+ * these calls to find the keys that differ and to fetch their records:
  *   store_entries_list()   walks the index, limited to some digest buckets or to versions after some time
  *   store_entries_find()   looks up given keys
  *   store_entries_read()   reads the raw records of given keys, which store_replica_merge() can store on another replica
@@ -34,7 +35,8 @@ struct replica_entry {
     uint32_t cookie; /* set only for local live entries; peers do not send it */
 };
 
-/* Returns whether a peer's live entry, whose hash was computed with inherited_ns, has this cookie. Pure. */
+/* Returns whether a peer's live entry has this cookie, which only its hash reveals. inherited_ns is the value that the peer used
+ * for that hash (struct replica_facts). Pure. */
 bool replica_entry_has_cookie(const struct replica_entry *row, uint32_t cookie, uint64_t inherited_ns);
 
 /* A page of entries of one volume. The caller owns the memory. */
@@ -45,14 +47,14 @@ struct entry_page {
     uint64_t dat_bytes, idx_bytes; /* each call adds the bytes that it read */
 };
 
-/* Iterates in file order over live records, and over the tombstones of keys that are not live. It covers the entries that
- * existed when it began, and blocks vacuum meanwhile. */
+/* The state of a *walk*, which iterates in file order over live records, and over the tombstones of keys that are not live. It
+ * covers the entries that existed when it began, and blocks vacuum meanwhile. */
 struct entry_walk {
     uint64_t since_ns;                 /* only later versions; 0 = all */
     uint8_t buckets[DIGEST_BUCKETS / 8]; /* bitmap of the digest buckets to include */
     bool keys_only;                      /* live records are returned as ENTRY_UNREAD */
 
-    /* The cursor, initially zero. The walk is complete when next has reached end. */
+    /* The walk's position, initially zero. The walk is complete when next has reached end. */
     uint64_t files, next, end;
 };
 /* Returns the next entries: at most page->count, possibly none. DFS_ESTALE: the volume was vacuumed or reopened. */
@@ -62,7 +64,7 @@ int store_entries_find(struct store *s, bool keys_only, struct entry_page *page)
 
 /* The buffer and the options of store_entries_read(). */
 struct record_read {
-    uint64_t offset; /* into the first record */
+    uint64_t offset; /* where to begin within the first record */
     uint64_t now_s;  /* skip records that have expired by this time; 0 = skip none */
     bool more;       /* a walk is in progress, so vacuum stays blocked */
     bool salvages;   /* return a record with an unreadable page as a corrupt record, not as ENTRY_UNREAD */
@@ -71,8 +73,8 @@ struct record_read {
     bool shards_offline; /* out: some records are ENTRY_UNREAD only because their shards cannot be reached now */
 };
 /* Reads the raw records of the first keys into buf, back to back, and sets page->count to the number of keys handled. Only an
- * ENTRY_LIVE has bytes; its time and checksum are not set, and its hash identifies its position. If the first record does not
- * fit or has an offset, part of that record is returned and nothing else. */
+ * ENTRY_LIVE has bytes in buf. Its time and checksum are not set, and its `hash` identifies the record's position instead. If the
+ * first record does not fit, or read->offset is not 0, only a part of that record is returned. */
 int store_entries_read(struct store *s, struct record_read *read, struct entry_page *page);
 
 /* Returns whether the .vif marks the volume as read-only. */

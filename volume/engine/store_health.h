@@ -27,7 +27,7 @@ uint64_t store_device_of(const struct store *s, uint32_t dir_index);
 int store_monitor_disks(struct store *s);
 /* Returns the errno with which the disk has failed, or 0 if the disk is healthy or merely hangs. Any thread. */
 int store_disk_error(struct store *s, uint32_t index);
-/* Returns a failed disk to service without waiting for its probes.  Any thread. */
+/* Returns a failed disk to service without waiting for its monitor's test I/O to succeed. Any thread. */
 void store_clear_disk(struct store *s, uint32_t index);
 
 /* A job that does file I/O in one directory, on behalf of a thread that also serves other directories. */
@@ -36,7 +36,7 @@ struct disk_job {
     void (*release)(void *arg); /* frees what arg owns when the caller does not get it back; may be NULL */
     size_t arg_bytes;
     uint32_t timeout_ms; /* 0 = the caller waits until the disk is found to hang */
-    bool is_ordered;     /* it must not overtake an abandoned job that is ordered too */
+    bool is_ordered;     /* it must wait for an earlier ordered job that still runs after its caller gave up */
 };
 /* Runs the job on a copy of *arg, and copies the result back. Returns false if the disk hangs or the timeout expires. The job
  * has then not started or continues in the background, so whatever *arg points to must live until the store stops. Blocks. */
@@ -46,7 +46,7 @@ bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *j
 [[nodiscard]] int store_replace_file(struct store *s, uint32_t index, const char *path, struct bytes content);
 
 /* ---- scrub triggers ---- */
-/* A subset of a volume, as a bitmap of digest buckets. */
+/* A subset of a volume. Each key belongs to a *bucket* (digest_bucket_of()), and this has one bit for each bucket. */
 struct scrub_part {
     uint64_t bits[DIGEST_BUCKETS / 64];
 };
@@ -95,10 +95,10 @@ struct scrub_pass {
     /* out */
     uint64_t entry_count;
     struct scrub_part left; /* buckets with unrepaired faults */
-    uint32_t lost_count;    /* of those, the live records for which no source has supplied an intact copy */
+    uint32_t lost_count;    /* the number of damaged live records for which no source has supplied an intact copy */
     uint64_t lost_key;      /* the key of one such record */
     bool needs_all;         /* the remaining faults need a pass over the whole volume */
-    bool needs_sum;         /* the digest is unknown or the files override it: call store_replica_compute_digest() */
+    bool needs_sum;         /* the replica's digest is unknown or outdated: call store_replica_compute_digest() */
     bool meta_changed;      /* metadata such as a name has changed and no peer has another value, so it was accepted */
     bool irreparable;       /* in-place repair is impossible: the replica must be rebuilt */
 };

@@ -1,8 +1,9 @@
 /* The loss mark of a replica, which says that it lacks writes that it had acknowledged.
  *
  * Opening a volume sets the mark (open/load_loss.c) before it repairs the files, because the repair removes the evidence.  The mark
- * is kept in the checkpoint.  A loss is *open* while a peer may still supply the writes, and the replica must not be taken for
- * current until then.  The engine itself serves a marked volume like any other. */
+ * is kept in the volume's checkpoint file.  A *peer* is another replica of the volume.  A loss is *open* while a peer may still
+ * supply the writes, and the replica must not be taken for current until then.  The engine itself serves a marked volume like any
+ * other. */
 #ifndef DFS_VOLUME_ENGINE_STORE_LOSS_H
 #define DFS_VOLUME_ENGINE_STORE_LOSS_H
 
@@ -31,7 +32,8 @@ enum loss store_loss(struct store *s, uint32_t volume_id);
 /* Ends an open loss, because no peer has more to supply.  A proven loss becomes final, unless the replica was `reconciled` with its
  * peers and its .dat has thereby regained the length that it had lost. */
 void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled);
-/* Sets a final loss that a master found.  A volume that has a mark or damaged files is left to its own repair. */
+/* Sets LOSS_FINAL for a loss that a master found.  Does nothing if the volume already has a mark or damaged files, because its own
+ * repair deals with those. */
 void store_loss_declare(struct store *s, uint32_t volume_id);
 /* Removes the mark, and thereby accepts the loss. */
 void store_loss_accept(struct store *s, uint32_t volume_id);
@@ -42,8 +44,8 @@ void store_loss_accept(struct store *s, uint32_t volume_id);
  * not block. */
 bool store_loss_concede_truncation(struct store *s, uint32_t volume_id);
 
-/* With is_open, opens a suspected loss unless a loss is open already.  Otherwise removes an open loss.  The change is durable on
- * return.  Blocks; the errors are those of store_replica.h. */
+/* If is_open is true, sets LOSS_SUSPECTED unless a loss is open already.  If it is false, removes the mark of an open loss.  The
+ * change is durable on return.  Blocks; the errors are those of store_replica.h. */
 int store_loss_set_open(struct store *s, uint32_t volume_id, bool is_open);
 
 #endif

@@ -7,14 +7,15 @@
 
 #include "volume/engine/store.h"
 
-/* Closes the volume and renames its files, unless they were removed along with their directory. In a draining
- * directory that cannot be written, the volume leaves the store at once, and its files are renamed later if the disk allows.
+/* Closes the volume and renames its files, unless they were removed along with their directory. If its directory is being emptied
+ * (*draining*) and cannot be written, the volume leaves the store at once, and its files are renamed later if the disk allows.
  * Returns DFS_ENOVOLUME, DFS_ELOADING, DFS_EBUSY or a disk error. */
 int store_quarantine(struct store *s, uint32_t volume_id);
 /* Like store_quarantine(), for a replica that was in sync until now, so that other replicas have all of its data. An empty file
  * with the suffix "redundant" records that fact, if the file can be created. */
 int store_quarantine_redundant(struct store *s, uint32_t volume_id);
-/* Quarantines the files of a volume whose .dat is missing. Does nothing while the volume is served or store_has_unserved(). */
+/* Quarantines the files of a volume whose .dat is missing. Does nothing while the volume is served or is present but unserved (see
+ * below). */
 int store_quarantine_leftovers(struct store *s, uint32_t volume_id);
 /* Returns whether the volume is *unserved*: present, but unmounted, erasure-coded or on a remote tier. Does not block. */
 bool store_has_unserved(struct store *s, uint32_t volume_id);
@@ -25,7 +26,7 @@ uint32_t store_count_unserved(struct store *s, uint32_t dir_index);
 struct quarantined {
     uint32_t volume_id, dir_index;
     uint64_t since_s, bytes;
-    uint64_t disk_bytes; /* without the holes */
+    uint64_t disk_bytes; /* the disk space that its files take, which excludes their holes */
     bool is_redundant;   /* it was quarantined by store_quarantine_redundant() */
     char prefix[256]; /* common to the names of its files */
 };
@@ -34,15 +35,15 @@ int store_list_quarantined(struct store *s, struct quarantined **out, uint32_t *
 /* Deletes a quarantined replica and logs the result. */
 int store_remove_quarantined(struct store *s, const struct quarantined *a);
 
-/* Like store_allocate(), but only in the given directory. */
+/* Creates an empty volume like store_allocate(), but only in the given directory. */
 [[nodiscard]] int store_allocate_in(struct store *s, uint32_t dir_index, uint32_t volume_id, struct bytes collection,
                                     struct replica_placement rp, struct ttl ttl, uint8_t version, char reason[256]);
 /* Registers fn, which runs on the deleting thread after a volume's files are gone, for whatever reason, and before the volume
  * leaves the store. There is one listener, which must be registered before volumes are loaded. */
 void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id), void *arg);
 
-/* Marks the directories with these uuids as draining, and all others as not. A draining directory has no free slots. The mark is
- * not stored: the leader sends it with every lease. Does not block. */
+/* Marks the directories with these uuids as draining, and all others as not. A draining directory accepts no new volumes. The mark
+ * is not stored, because the leading master repeats it with every lease that it grants. Does not block. */
 void store_set_draining(struct store *s, char *const *uuids, size_t count);
 bool store_is_draining(struct store *s, uint32_t dir_index);
 

@@ -20,15 +20,17 @@ struct raw_volume {
     struct volume_info info;
     unsigned offset_width;
     uint64_t entry_count, idx_bytes;
-    bool begins_copy, ends_copy; /* the reader may set one; the pause of hole punching ends with the last copy that has begun */
-    bool tolerates_holes; /* the reader may set it; hole punching then does not pause after raw_close() */
+    /* Hole punching pauses while the volume is copied. The reader may set one of these to say that a copy begins or ends with this
+     * snapshot. The pause ends when all copies that have begun have ended. */
+    bool begins_copy, ends_copy;
+    bool tolerates_holes; /* set by a reader that accepts new holes; hole punching then does not pause after raw_close() */
 };
 /* Takes a snapshot of the volume, which the caller ends with raw_close(). */
 int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out);
 void raw_close(struct raw_volume *r); /* NULL is allowed */
-/* Makes a coded volume appear as an ordinary one, in which each stub is replaced by its record. This applies to the offsets, sizes
- * and bytes of all later calls but raw_read_stored(). Reads then fail with DFS_EUNAVAILABLE if too few
- * shards can be reached. Other volumes are unaffected. DFS_ETOOBIG: the offsets would not fit the index. DFS_ECORRUPT. */
+/* Makes an erasure-coded volume appear as an ordinary one, with whole records in place of the short *stubs* that it stores. This
+ * applies to the offsets, sizes and bytes of all later calls but raw_read_stored(). Reads then fail with DFS_EUNAVAILABLE if too
+ * few shards can be reached. Other volumes are unaffected. DFS_ETOOBIG: the offsets would not fit the index. DFS_ECORRUPT. */
 int raw_expand(struct raw_volume *r);
 
 /* Reads bytes of the .dat; *out is valid until the next read. DFS_EINVAL: the range is not inside the file. */
@@ -37,7 +39,8 @@ int raw_read(struct raw_volume *r, uint64_t pos, uint64_t n, struct bytes *out);
 int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out);
 /* Returns the current index entry of the key's live record. DFS_ENOTFOUND. */
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out);
-/* Takes the cookie of the key's live record from the version table or a stub.  False: the caller must read the record. */
+/* Gets the cookie of the key's live record from the table of versions or from a stub. Returns false if neither has it, and the
+ * caller must then read the record. */
 bool raw_find_cookie(struct raw_volume *r, uint64_t key, uint32_t *out);
 /* Reads bytes of the .dat as they are stored into the caller's memory. DFS_ECORRUPT: the range is not inside the file. */
 int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out);
@@ -48,8 +51,8 @@ void raw_suspect(struct raw_volume *r, uint64_t key);
 bool raw_is_doubted(struct raw_volume *r, const struct needle *n);
 /* Calls fn for each index entry starting at `from`. A nonzero result of fn stops the iteration and is returned. */
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
-/* Sets *row to the first index entry that a reader may lack whose last record has the time since_ns, or to r->entry_count if that
- * reader lacks none. */
+/* For a reader whose last record has the time since_ns, sets *row to the first index entry that the reader may lack, or to
+ * r->entry_count if it lacks none. */
 int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row);
 
 #define RAW_PIECE_BYTES (1u << 20)
@@ -58,16 +61,17 @@ int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row);
 typedef int raw_piece_fn(void *arg, struct bytes piece, uint64_t modified_ns);
 int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint64_t to, raw_piece_fn *fn, void *arg);
 
-/* A virtual file that is generated as it is read, in whole fingerprints. For each index entry it holds a fingerprint that
- * distinguishes the record from other versions of the key, or zeros. A backup uses it to recognize the records that it already
- * has, even if a vacuum or another replica has them at other offsets. */
+/* The suffix of a virtual file that is generated as it is read, and must be read in whole fingerprints. For each index entry it
+ * holds a fingerprint that distinguishes the record from other versions of the key, or zeros. A backup uses it to recognize the
+ * records that it already has, even if a vacuum or another replica has them at other offsets. */
 #define RAW_FINGERPRINTS_SUFFIX ".marks"
 #define RAW_FINGERPRINT_BYTES   16u
 /* Computes the fingerprint of one record. */
 void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES]);
 
-/* Atomically stores an extra file next to a volume. next() supplies the pieces, and an empty one at the end. DFS_EINVAL as above;
- * DFS_EDENIED: the suffix belongs to one of the volume's own files; DFS_EEXIST: another file is being received; DFS_ENOSPC. */
+/* Atomically stores an extra file next to a volume. next() supplies the pieces, and an empty one at the end. DFS_EINVAL: a
+ * malformed suffix; DFS_EDENIED: the suffix belongs to one of the volume's own files; DFS_EEXIST: another file is being received;
+ * DFS_ENOSPC. */
 [[nodiscard]] int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix,
                                    int (*next)(void *arg, struct bytes *piece), void *arg);
 
@@ -86,7 +90,9 @@ struct arrival {
     const char *disk_type; /* canonical; NULL = any */
     uint64_t expected_bytes;
     uint32_t other_replicas; /* number of replicas on other servers; 0 = unknown */
-    bool from_shards;        /* SeaweedFS's shards may have the id; they must be held before arrival_mount() */
+    /* SeaweedFS's shard files may have the same volume id. The caller must move them aside with store_legacy_hold() before
+     * arrival_mount(). */
+    bool from_shards;
     bool (*cancelled)(void *arg);
     void *arg;
 
@@ -94,14 +100,14 @@ struct arrival {
     uint32_t dir_index;
     uint64_t bytes[ARRIVAL_FILES];
     uint64_t last_ns; /* of the last record, once it is verified */
-    char why[256];    /* of a failure, or "" */
+    char why[256];    /* the reason for a failure, or "" */
 
     /* private */
     struct volume *volume;
     int fd[ARRIVAL_FILES];
 };
-/* Begins to receive a volume, and chooses its directory. DFS_ENOSPC; DFS_EINVAL; DFS_EEXIST: unserved files have the id, or the
- * volume is already being received. */
+/* Begins to receive a volume, and chooses its directory. DFS_ENOSPC; DFS_EINVAL; DFS_EEXIST: files that are present but not served
+ * have this volume id, or the volume is already being received. */
 int arrival_begin(struct arrival *a);
 /* Appends a piece to one of the files. DFS_ENOSPC if the directory is low on space, or the error of a file call. */
 [[nodiscard]] int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece);

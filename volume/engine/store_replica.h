@@ -26,8 +26,10 @@ struct store;
 /* ---- admission of writes ---- */
 /* What a replica must know of its replica set to accept or reject a write. The set's generation rises when its members change. */
 struct replica_guard {
-    uint32_t generation; /* writes with an older generation, or none, are rejected; 0 = not in a managed replica set */
-    bool backfilling;    /* rollbacks are rejected, because the replica cannot know what a write replaced */
+    uint32_t generation; /* writes with an older generation, or none, are rejected; 0 = generations are not checked */
+    /* The replica is still being filled from a peer. It rejects *rollbacks*, which undo a failed write, because it cannot know what
+     * that write replaced. */
+    bool backfilling;
     bool awaits;         /* a peer is offline: vacuum keeps the tombstones after the watermark that was agreed when this was set */
 };
 /* Sets the guard for all writes that the writer accepts from now on. It also applies to a volume that is still loading or not
@@ -59,15 +61,15 @@ static inline uint64_t digest_coarse_time(uint64_t time_ns)
 /* The digest and the watermarks of a replica at one moment. */
 struct replica_facts {
     bool summed;           /* the digest is known; if not, call store_replica_compute_digest() */
-    uint64_t digest;       /* covers all published versions */
+    uint64_t digest;       /* covers all versions that readers can see */
     uint64_t opening;      /* changes each time the volume is opened */
     uint64_t changes;      /* increases with each stored version */
     uint64_t newest_ns;    /* upper bound on the time of any version here */
     uint64_t closed_ns;    /* closed watermark: writes and rollbacks up to it are rejected; opening raises it to the present */
     uint64_t agreed_ns;    /* agreed watermark; 0 = none yet */
     uint64_t forgot_ns;    /* no tombstone later than this has been dropped */
-    uint64_t opened_ns;    /* before this time, the files may have been replaced */
-    uint64_t inherited_ns; /* earlier records are inherited; digests are comparable only if this is equal */
+    uint64_t opened_ns;    /* when the volume was opened; until then, someone may have replaced its files */
+    uint64_t inherited_ns; /* SeaweedFS wrote the earlier records; digests are comparable only if this is equal */
 };
 /* Copies the replica's current facts to *out. Any thread; does not block. */
 int store_replica_facts(struct store *s, uint32_t volume_id, struct replica_facts *out);
@@ -82,15 +84,15 @@ int store_replica_buckets(struct store *s, uint32_t volume_id, uint64_t out[DIGE
 /* Records an agreed watermark. It becomes durable with the next checkpoint, and before vacuum drops a tombstone because of it.
  * DFS_ESTALE: the guard has a different generation. */
 [[nodiscard]] int store_replica_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns);
-/* Raises replica_facts.forgot_ns durably. A backfilled replica needs this, because it lacks the tombstones that its source had
- * already dropped. */
+/* Records durably that tombstones up to time_ns may be missing (forgot_ns). A replica that was filled from a peer needs this,
+ * because it lacks the tombstones that its source had already dropped. */
 int store_replica_forget(struct store *s, uint32_t volume_id, uint64_t time_ns);
 /* Raises replica_facts.inherited_ns. That changes the hash of records, so the digest is unknown afterwards. */
 [[nodiscard]] int store_replica_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns);
-/* Recomputes the digest from the files while writes continue, and stores the result. pace() receives the number of bytes read,
- * may sleep, and cancels by returning an error. *differed is set if the previous digest was different. DFS_ESTALE: a damaged
- * record was replaced meanwhile. DFS_ECORRUPT: the map has needles that the files lack. A limited number of unreadable records
- * are hashed as a peer would receive them with `salvages` (store_entries.h). */
+/* Recomputes the digest from the files while writes continue, and stores the result. pace() receives the number of bytes read, may
+ * sleep, and cancels by returning an error. *differed is set if the previous digest was different. DFS_ESTALE: a damaged record was
+ * replaced meanwhile. DFS_ECORRUPT: the map has needles that the files lack. A limited number of records may have unreadable pages.
+ * They are hashed with filler bytes in those pages, just as a peer would receive them (`salvages` in store_entries.h). */
 int store_replica_compute_digest(struct store *s, uint32_t volume_id, int (*pace)(void *arg, uint64_t bytes), void *arg,
                                  bool *differed);
 
@@ -105,14 +107,15 @@ struct replica_version {
 };
 /* The state of the replica set under which versions were fetched, and the rule by which they win. */
 struct merge_terms {
-    uint32_t generation; /* this and agreed_ns: their values before the versions were fetched */
-    uint64_t agreed_ns;
+    uint32_t generation; /* the set's generation before the versions were fetched */
+    uint64_t agreed_ns;  /* the agreed watermark at that time */
     /* Local versions up to this time always lose. It is the watermark for a backfilling replica, and otherwise 0. After it, the
      * later time wins; on equal times the greater checksum wins, and a record wins over a tombstone. In volume versions 1 and 2,
      * which store no times, every local version loses unless it was written after this watermark; with 0, only a damaged record
      * loses. */
     uint64_t yields_ns;
-    bool has_shard_set; /* the repair may use a part of the reserve, because a re-encode waits for it */
+    /* The merge may use a part of the disk's reserved space, because a new erasure coding of the volume waits for this repair. */
+    bool has_shard_set;
 };
 /* Verifies the records and appends those that win, byte for byte. They are durable on return. A closed watermark, a cookie
  * mismatch, a sealed volume and an operator's read-only flag do not prevent this. Of several versions of a key, only the last is

@@ -17,7 +17,7 @@
 #include "net/sys/work.h"
 
 #define SHARD_ANY_DIR         UINT32_MAX
-#define SHARDS_UNFINISHED_MAX 64u /* the new files of one directory */
+#define SHARDS_UNFINISHED_MAX 64u /* the most uncommitted shard files in one directory */
 
 struct store;
 struct stored_shard;
@@ -26,7 +26,7 @@ struct stored_shard;
 struct shard_place {
     uint64_t set_id;
     uint32_t index;
-    uint32_t dir_index; /* SHARD_ANY_DIR where that is allowed */
+    uint32_t dir_index; /* the data directory, or SHARD_ANY_DIR in the calls that allow it */
 };
 
 enum shard_file_state {
@@ -40,18 +40,18 @@ struct shard_file_info {
     enum shard_file_state state;
     const char *fault; /* a constant phrase, such as "has a corrupt manifest"; NULL for a whole file */
     uint64_t file_bytes;
-    uint32_t volume_id; /* from the manifest, like the next three; 0 if that is unreadable */
+    uint32_t volume_id; /* this and the next three are from the manifest; 0 if that is unreadable */
     uint32_t data_shards, parity_shards;
     uint64_t shard_bytes;
     uint32_t bad_blocks;  /* known to be corrupt or unreadable */
-    uint32_t repairs;     /* of blocks, since the file was opened */
+    uint32_t repairs;     /* how many blocks were repaired since the file was opened */
     uint64_t verified_ms; /* Unix time at which the last complete check began; 0 = unknown */
     bool scrub_due;       /* a scrub was requested, or another process has changed the file */
     bool available;       /* its disk neither hangs nor has failed or vanished */
 };
 
 /* ---- listing: any thread, no I/O ---- */
-/* Finds the data directory that has this id in its vol_dir.uuid.  Returns false if there is none, or if it is released. */
+/* Finds the data directory that has this id in its vol_dir.uuid.  Returns false if there is none, or if it was taken out of use. */
 bool store_find_directory(struct store *s, struct bytes uuid, uint32_t *dir_index);
 /* Returns whether the directory rejects writes for lack of space. */
 bool store_directory_is_low(struct store *s, uint32_t dir_index);
@@ -105,15 +105,15 @@ struct shard_pace {
 };
 
 /* Writes a range of a new file, which has a temporary name until it is committed.  Ranges may come in any order, and from several
- * threads.  A directory that is low on space accepts it only if it has a replica or a shard of the volume that is
- * being encoded, because the encode then frees space there.  volume_id is that volume, or 0 for a rebuild or a move.
- * DFS_ENOSPC, DFS_EBUSY (it is being committed), DFS_EUNAVAILABLE, DFS_EREADONLY, DFS_ETOOBIG, DFS_EIO. */
+ * threads.  A directory that is low on space accepts the write only if the directory has a replica or a shard of the volume that is
+ * being encoded, because the encode then frees space there.  volume_id is that volume, or 0 for a rebuild or a move.  DFS_ENOSPC,
+ * DFS_EBUSY (it is being committed), DFS_EUNAVAILABLE, DFS_EREADONLY, DFS_ETOOBIG, DFS_EIO. */
 [[nodiscard]] int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data,
                                     uint32_t volume_id);
 /* Flushes the first file_bytes of the new file, reads them back from the disk, checks the manifest and every block, and gives the
  * file its name.  Up to `tolerated` blocks may be bad.  It replaces an earlier file of the same shard.  Without a new file, it
- * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file
- * has the name), or as above.  Except after DFS_EBUSY, no temporary file remains. */
+ * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file has
+ * the name), or the errors of store_shard_write().  Except after DFS_EBUSY, no temporary file remains. */
 [[nodiscard]] int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated,
                                      struct shard_pace pace);
 /* Lists the new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
@@ -125,16 +125,17 @@ int store_shard_abandon(struct store *s, struct shard_place place);
 /* ---- retiring: blocks ---- */
 enum shard_disposal {
     SHARD_TO_TRASH, /* kept for -undoDays, and served to downloads that are in progress */
-    SHARD_REMOVE,   /* another holder has it */
+    SHARD_REMOVE,   /* removed at once, because the shard is stored elsewhere */
     SHARD_PURGE,    /* removed also from the trash, and no longer readable */
 };
-/* Gives up the shard in that directory or in all, including a new file.  A shard that is not there is no error. */
+/* Retires the shard in that directory, or in all with SHARD_ANY_DIR, including an uncommitted file of it.  A shard that is not
+ * there is no error. */
 [[nodiscard]] int store_shard_retire(struct store *s, struct shard_place place, enum shard_disposal disposal);
 /* Moves all shards of that set back from the trash.  DFS_ENOTFOUND: this server has none, neither there nor in place. */
 int store_shards_restore(struct store *s, uint64_t set_id);
 
 /* ---- scrub ---- */
-/* Makes a scrub due unless one has begun at since_ms (Unix time) or later.  Any thread. */
+/* Requests a *scrub*, which is a check of the whole shard, unless one has begun at since_ms (Unix time) or later.  Any thread. */
 void store_shard_request_scrub(struct store *s, struct shard_place place, uint64_t since_ms);
 /* Restores verified_ms after a start.  If the file has changed since that time, a scrub becomes due instead.  Any thread. */
 void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_t verified_ms);
@@ -147,8 +148,8 @@ bool stored_shard_next_bad(struct stored_shard *shard, uint64_t *block);
 /* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` does not have the block's stored CRC.  If that CRC
  * is itself corrupt, stored_shard_confirm() takes the file out of service.  Blocks. */
 [[nodiscard]] int stored_shard_repair(struct stored_shard *shard, uint64_t block, const void *data);
-/* Gives a file that contains another shard of the same set the name of that shard.  DFS_ENOTFOUND: it contains no shard of the set.
- * DFS_EEXIST: the name is in use, perhaps by the file itself.  Blocks. */
+/* Renames a file whose contents are another shard of the same set, so that its name matches its contents.  DFS_ENOTFOUND: it
+ * contains no shard of the set.  DFS_EEXIST: the name is in use, perhaps by the file itself.  Blocks. */
 int store_shard_correct_name(struct store *s, struct shard_place place);
 
 #endif

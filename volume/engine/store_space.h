@@ -2,7 +2,8 @@
  * decides beyond the vacuum calls of store.h.
  *
  * Several directories may draw on the same free bytes, and then share a *space*: a file system, a pool or a quota.  A directory's
- * *room* is what it can still take above its reserve.  *Garbage* is the dead bytes that a vacuum would free.  Calls may block. */
+ * *room* is what it can still take above its *reserve*, the space that it must keep free.  A *slot* is a place for one volume, and
+ * -max sets their number.  *Garbage* is the dead bytes that a vacuum would free.  Calls may block. */
 #ifndef DFS_VOLUME_ENGINE_STORE_SPACE_H
 #define DFS_VOLUME_ENGINE_STORE_SPACE_H
 
@@ -23,27 +24,28 @@ uint64_t store_capacity_bytes(struct store *s, uint32_t dir_index);
 /* Returns the bytes that are preallocated in the directory's space and still unwritten.  They count as free.  Any thread. */
 uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index);
 
-/* How many volumes a directory can still add.  With -max 0, its slots follow its room, so a small volume uses none up.  With
- * another -max, all fields are 0. */
+/* How many volumes a directory can still add.  With -max 0, the number of free slots is computed from the room, so a volume that
+ * stays small uses none up.  With another -max, all fields are 0. */
 struct auto_slots {
     uint64_t renewal_bytes; /* until the directory has taken so much more, it has room for a whole volume, and so a free slot */
     uint32_t renewed;       /* the most volumes that it can add until then */
     uint32_t assured;       /* those that it can add whatever their sizes */
 };
 
-/* Returns those figures for one directory.  Any thread. */
+/* Returns how many volumes the directory can still add.  Any thread. */
 struct auto_slots store_auto_slots(struct store *s, uint32_t dir_index);
-/* Records the garbage that the directory frees when its space is needed, which counts as room for slots.  Any thread. */
+/* Records how much garbage the directory would free if its space were needed.  Those bytes count as room when its slots are
+ * computed.  Any thread. */
 void store_note_garbage(struct store *s, uint32_t dir_index, uint64_t bytes);
 
 /* The space of a data directory.  Room is counted above the directory's reserve. */
 struct dir_room {
     uint64_t capacity_bytes; /* store_capacity_bytes() */
     uint64_t free_bytes;
-    uint64_t room_bytes;      /* with the trash; 0 while it rejects writes */
-    uint64_t redundant_bytes; /* of the quarantined replicas that are removed when space is needed */
+    uint64_t room_bytes;      /* includes the space of the trash; 0 while the directory rejects writes */
+    uint64_t redundant_bytes; /* taken by retired replicas that are removed when space is needed */
     uint64_t requested_bytes; /* the room that the leader wants there for a copy, or 0 */
-    bool request_keeps_undo;  /* that room must cost no deleted file its undo */
+    bool request_keeps_undo;  /* making that room must not erase anything that `dfs undo` could restore */
 };
 
 /* Returns the space of the directory.  The figures may be a second old.  Any thread. */
@@ -51,7 +53,7 @@ struct dir_room store_dir_room(struct store *s, uint32_t dir_index);
 /* Asks the file system for its free space now, unless its disk is out of service.  Not on a loop. */
 void store_refresh_space(struct store *s, uint32_t dir_index);
 
-/* The leader's request that a directory make room for a new replica. */
+/* The leading master's request that a directory make room for a new replica. */
 struct room_request {
     const char *uuid; /* of a directory */
     uint64_t room_bytes;
@@ -62,16 +64,19 @@ struct room_request {
 void store_request_room(struct store *s, const struct room_request *requests, size_t count);
 
 struct quarantine_usage {
-    uint64_t bytes, redundant_bytes; /* on the disk; the second is a part of the first */
+    uint64_t bytes, redundant_bytes; /* disk space of all quarantined replicas, and of the redundant ones among them */
 };
 
-/* Records what the quarantined replicas of a directory take, for dir_room and the heartbeats.  Not on a loop. */
+/* Records the space of a directory's quarantined (retired, but not yet deleted) replicas, for dir_room and the reports to the
+ * masters.  Not on a loop. */
 void store_note_quarantine(struct store *s, uint32_t dir_index, struct quarantine_usage usage);
 
-/* Like store_punch_holes(), for a volume of S3 or of file systems.  Undo can restore the dead records of such a volume, so they are
- * punched only if their space `is_needed`.  Otherwise the first call counts the holes that the volume has from earlier runs. */
+/* Frees the space of dead records by punching holes, like store_punch_holes(), in a volume of S3 or of file systems.  `dfs undo`
+ * can restore the dead records of such a volume, so they are punched only if their space `is_needed`.  Otherwise the first call
+ * counts the holes that the volume has from earlier runs. */
 [[nodiscard]] int store_punch_content(struct store *s, uint32_t volume_id, bool is_needed);
-/* Like store_vacuum_check(), but what punching frees in a volume of S3 or of file systems is no garbage.  Any thread. */
+/* Computes the volume's share of garbage like store_vacuum_check().  In a volume of S3 or of file systems, it leaves out what
+ * punching holes can free.  Any thread. */
 int store_vacuum_check_beside_holes(struct store *s, uint32_t volume_id, double *garbage_ratio);
 /* Returns whether a vacuum of the volume might have to copy deleted blobs to the trash.  Any thread. */
 bool store_vacuum_fills_trash(struct store *s, uint32_t volume_id);

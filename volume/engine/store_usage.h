@@ -11,16 +11,17 @@
 struct location_info;
 struct store;
 
-/* The space that one data file, shard or file of the trash takes.  With volume_id 0, it is the sum of all files of another kind. */
+/* The space that one data file, shard or file of the trash takes.  An entry with volume_id 0 is instead the sum of all other files
+ * of its `kind`. */
 struct file_usage {
-    const char *kind; /* static; dfs-http(7) lists them */
+    const char *kind; /* a static name of the kind of file; dfs-http(7) lists the names */
     uint64_t bytes;   /* as du(1) counts them */
     uint32_t volume_id;
     char shard[8]; /* "-NN" for a shard in the trash, or "" */
     char collection[COLLECTION_NAME_MAX + 1];
     uint64_t garbage_bytes; /* the part of `bytes` that a vacuum removes */
-    uint64_t trash_bytes;   /* at most so much can be restored from it, */
-    uint64_t expires_s;     /* until this Unix time at the latest; 0 without trash_bytes */
+    uint64_t trash_bytes;   /* the most that can be restored from the file */
+    uint64_t expires_s;     /* the latest Unix time until which that is possible; 0 if trash_bytes is 0 */
 };
 
 struct usage_list {
@@ -28,8 +29,9 @@ struct usage_list {
     size_t count, cap;
 };
 
-/* Lists every block below the directory once, except in other data directories and file systems.  The caller frees out->entries,
- * which after an error has what could be counted.  DFS_ETIMEOUT, DFS_EUNAVAILABLE, DFS_ENOMEM, or a disk error.  Blocks. */
+/* Lists the space of all files below the directory, counting each disk block once.  Other data directories and file systems below
+ * it are skipped.  The caller frees out->entries, which after an error has what could be counted.  DFS_ETIMEOUT, DFS_EUNAVAILABLE,
+ * DFS_ENOMEM, or a disk error.  Blocks. */
 int store_scan_usage(struct store *s, uint32_t dir_index, struct usage_list *out);
 /* Like store_location_info(), but unwritten preallocated space is not free, as for df(1), since other programs cannot use it. */
 void store_location_df(struct store *s, uint32_t dir_index, struct location_info *out);

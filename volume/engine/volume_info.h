@@ -14,7 +14,7 @@
 
 /* Reasons why a volume rejects writes; the bits of no_write. */
 enum volume_no_write {
-    VOLUME_LOADING = 1 << 0,      /* not opened yet: 503 */
+    VOLUME_LOADING = 1 << 0,      /* not opened yet; requests get status 503 */
     VOLUME_SEALED = 1 << 1,       /* full: it has reached volume_stop_bytes() or the largest offset */
     VOLUME_MARKED = 1 << 2,       /* marked read-only (persisted in .vif) */
     VOLUME_DAMAGED = 1 << 3,      /* opening found damage that it must not repair: read-only */
@@ -27,11 +27,11 @@ enum volume_no_write {
     VOLUME_MARKED_PUTS = 1 << 10, /* marked to accept only deletes (persisted in .vif) */
     VOLUME_PROTECTED = 1 << 11,   /* .dat or .idx has no write permission; also DAMAGED if it was opened that way */
     VOLUME_READ_FAILED = 1 << 12, /* too many consecutive read errors (persisted in .vif as read-only): gen_read.h */
-    VOLUME_TIME_AHEAD = 1 << 13,  /* only in volume_info: a managed replica has a time that no new write exceeds */
+    VOLUME_TIME_AHEAD = 1 << 13,  /* only in volume_info: a replica has a timestamp so late that no new write exceeds it */
     /* These two belong to the directory (disk_location_no_write()), and are added to volume_info and volume_facts. */
     VOLUME_DISK_STALLED = 1 << 14, /* gets no new file ids, but incoming writes still wait for the disk */
     VOLUME_DISK_FAILED = 1 << 15,  /* writes and deletes are rejected, and another replica takes its place */
-    VOLUME_MOVING = 1 << 16,       /* the source of its move may still exist, and the replica set has not followed: store_move.h */
+    VOLUME_MOVING = 1 << 16,       /* being moved here: the source may exist, and the replica set is unchanged (store_move.h) */
 };
 
 /* States of an open volume that accepts neither puts nor deletes. */
@@ -46,20 +46,20 @@ static inline bool volume_takes_deletes_only(unsigned no_write)
 /* What a request must know about a volume before it accesses a needle. */
 struct volume_facts {
     unsigned no_write; /* enum volume_no_write */
-    unsigned copies;   /* configured number of replicas, including this one; at least 2 if it is coded */
+    unsigned copies;   /* configured number of replicas, including this one; at least 2 if it is erasure-coded */
     struct ttl ttl;
-    uint8_t version;   /* of its needles */
+    uint8_t version;   /* the format version of its records */
     enum collection_role role;
-    const char *collection; /* valid for the current step of the loop */
+    const char *collection; /* valid until the event loop has handled its current batch of events */
 };
 
-/* What /status, heartbeats and operators see of a volume. */
+/* What /status, the reports to the masters, and operators see of a volume. */
 struct volume_info {
     uint32_t id;
     char collection[COLLECTION_NAME_MAX + 1];
     enum collection_role role;
     uint64_t dat_bytes;
-    uint64_t logical_bytes; /* dat_bytes, with each stub counted as its whole record */
+    uint64_t logical_bytes; /* dat_bytes, with each stub (stand-in for an erasure-coded record) at its record's length */
     uint64_t punched_bytes; /* the part of dat_bytes and deleted_bytes that is holes */
     uint64_t freed_bytes;   /* the part of the holes that takes no disk space */
     uint64_t file_count, delete_count, deleted_bytes, live_count, file_bytes;
@@ -68,8 +68,8 @@ struct volume_info {
     struct replica_placement placement;
     struct ttl ttl;
     uint16_t compact_revision;
-    uint64_t shard_set;  /* that its superblock names; 0 = the replica is not coded */
-    uint64_t stub_count; /* in its table, dead ones included */
+    uint64_t shard_set;  /* the id of the shards with its records; 0 = the replica is not erasure-coded */
+    uint64_t stub_count; /* the stubs in its .dat, including those of deleted records */
     uint64_t last_modified_s;
     uint64_t last_put_s; /* 0 = unknown */
     uint64_t last_append_ns;
@@ -78,9 +78,9 @@ struct volume_info {
     unsigned no_write;
     uint64_t corrupt_count;
     uint64_t memory_bytes;
-    uint64_t cut_bytes; /* saved in B.cut-* files */
+    uint64_t cut_bytes; /* bytes that were cut off the end of the .dat, and saved in its .cut-* files */
     uint32_t location_index;
-    char reason[256]; /* for the most severe bit of no_write; if none is set, a warning from loading or "" */
+    char reason[256]; /* explains the most severe bit of no_write; if none is set, a warning from loading or "" */
 };
 
 #endif

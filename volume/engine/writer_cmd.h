@@ -13,7 +13,8 @@ struct volume;
 struct writer_cmd {
     struct writer_cmd *next;
     void (*run)(struct writer_cmd *cmd); /* writer thread; may free the struct */
-    struct volume *volume;               /* wait only for this volume, which must live until then; NULL = for the whole directory */
+    /* If set, the command waits only for the writes of this volume, which must live until the command runs. */
+    struct volume *volume;
     bool at_once;                        /* run without waiting */
 };
 

@@ -1,6 +1,6 @@
-/* Watches a request that waits for a disk, with a timer on the request's loop. Every DISK_WAIT_LOOK_MS, the owner is told to drop
- * the work if the client has left. Otherwise a client that asked for interim responses gets one if the disk has made progress. So a
- * busy disk does not make the client time out, but a hung disk does. */
+/* Watches a request that waits for a disk, with a timer on the request's loop. Every DISK_WAIT_LOOK_MS, the request's handler is
+ * told to drop the work if the client has left. Otherwise a client that asked for interim responses gets one if the disk has made
+ * progress. So a busy disk does not make the client time out, but a hung disk does. */
 #include "volume/http/disk_wait.h"
 
 #include "needle/check.h"
@@ -8,7 +8,8 @@
 #include "volume/engine/injected_bugs.h"
 #include "volume/http/handlers.h"
 
-/* A client that has closed only its sending side looks like one that has left, so it is served for this long. */
+/* A client that has closed only its sending side looks like one that has left, so a request is not dropped before it has waited
+ * this long. */
 #define HALF_CLOSED_MS 1000u
 
 static bool has_left(const struct http_req *r)

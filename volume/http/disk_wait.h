@@ -10,10 +10,10 @@
 struct disk_wait;
 
 struct disk_wait_ops {
-    /* Whether the request has come closer to its end since that time of the loop. */
+    /* Returns whether the disk has made progress toward the request since since_ms, which is in the loop's time. */
     bool (*is_moving)(struct disk_wait *w, uint64_t since_ms);
-    /* Called when the client has left, and then repeatedly until the owner stops the wait, which it may also free here.  NULL: the
-     * work must go on. */
+    /* Asks the owner to drop the work, because the client has left.  It is called repeatedly until the owner stops the wait; the
+     * owner may also free the wait in this call.  NULL if the work must go on. */
     void (*drop)(struct disk_wait *w);
 };
 
@@ -32,7 +32,8 @@ struct disk_wait {
 void disk_wait_start(struct disk_wait *w, struct http_req *request, const struct disk_wait_ops *ops);
 /* Ends the watch.  This is also allowed if none was started. */
 void disk_wait_stop(struct disk_wait *w);
-/* Responds to a request whose work was dropped, because its client may only have closed its sending side. */
+/* Responds with 503 to a request whose work was dropped.  Its client may have closed only its sending side, and still be
+ * reading. */
 void disk_wait_reply_dropped(struct http_req *request);
 
 #endif

@@ -33,7 +33,8 @@ static bool fits(const struct in_flight *f, uint64_t bytes)
 
 /* ---- the queue, under the lock ---- */
 
-/* Removes a waiter from the queue, and posts rc to its loop. With 0, the waiter's bytes are counted. */
+/* Removes a waiter from the queue, and posts rc to its loop. If rc is 0, the waiter is admitted, and its bytes are counted as in
+ * flight. */
 static void send_on(struct in_flight_waiter *p, int rc)
 {
     TAILQ_REMOVE(&p->f->line, p, entry);

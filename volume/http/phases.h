@@ -12,7 +12,7 @@ enum phase {
     PHASE_LIMIT,    /* waiting for admission under a limit of bytes in flight */
     PHASE_RECEIVE,  /* receiving and validating its body */
     PHASE_PACING,   /* its body was not read until the disk had caught up */
-    PHASE_QUEUE,    /* these four: struct disk_waits */
+    PHASE_QUEUE,    /* this and the next three: the engine's times in struct disk_waits */
     PHASE_READ,
     PHASE_WRITE,
     PHASE_FLUSH,
@@ -24,14 +24,14 @@ enum phase {
 /* What http_req.notes points to, if it is set. */
 struct request_notes {
     uint64_t ns[PHASES];
-    uint32_t slot;      /* directory + 1, or 0 */
-    uint64_t read_cost; /* struct disk_waits */
-    const char *tenant; /* request_tenant.h */
+    uint32_t slot;      /* the index of the data directory that it used, plus 1; 0 = none */
+    uint64_t read_cost; /* what its reads cost in the disk's queue, summed from struct disk_waits */
+    const char *tenant; /* the tenant that is charged for the request, if it names one (request_tenant.h) */
     const char *last_peer; /* the replica that responded last, or NULL */
-    bool is_counted;    /* by request_tenant_count_range() */
+    bool is_counted;    /* its load was already counted, range by range, by request_tenant_count_range() */
 };
 
-/* Zeroed at first. */
+/* The server's counts of slow requests, and the limits on logging them.  Zeroed at first. */
 struct slow_requests {
     _Atomic uint64_t count[STORE_LOCATIONS_MAX + 1][PHASES]; /* by directory + 1 (0: no disk was used) and longest phase */
     struct log_gate gates[PHASES];
@@ -44,14 +44,16 @@ void phases_add(struct http_req *r, enum phase phase, uint64_t ns);
 void phases_add_disk(struct http_req *r, struct disk_waits *waits);
 /* Records that the request's body is ready to be stored. */
 void phases_received(struct http_req *r, uint64_t now_ns);
-/* Adds the wait for the peers.  The name is copied. */
+/* Adds the wait for the other replicas.  last_peer names the one that responded last, and is copied. */
 void phases_add_replicas(struct http_req *r, uint64_t ns, const char *last_peer);
 /* Adds the phases so far to a response that has begun, if its client asks for them (net/http/http_timing.h). */
 void phases_reply(struct http_req *r);
-/* Counts a slow request that has ended, and logs it; at most ten per second for each longest phase. */
+/* Counts a slow request that has ended, and logs it.  Of the requests with the same longest phase, at most ten per second are
+ * logged. */
 void phases_report_slow(struct http_req *r, uint64_t took_ns);
 
-/* Adds "Folders" to an object, and samples to /metrics.  Any thread. */
+/* These report each directory's slow requests: as "Folders" in a JSON object, with its disk's latencies, and for /metrics.  Any
+ * thread. */
 void phases_status(struct data_path *s, struct jsonw *w);
 void phases_metrics(struct data_path *s, struct text_buffer *out);
 

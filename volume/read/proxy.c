@@ -8,8 +8,10 @@
  *      marked as stale or doubted is put off, and its server is asked again if no other has a better one.
  *   5. give_up() runs if no server is left. It responds with an error, or hands the request back to the local replica.
  *
- * Under -readMode=redirect, the client is redirected instead if the volume is elsewhere or the download limit is reached. It is
- * also redirected when slow readers hold all the memory that proxying needs.
+ * A *peer* is another server with a replica of the volume, and a *lookup* asks a master for those servers. A replica is *stale* if
+ * it may have missed writes. A record is *doubted* if its data is intact, but its metadata may be damaged. Under
+ * -readMode=redirect, the client is redirected instead if the volume is elsewhere or the download limit is reached. It is also
+ * redirected when slow readers hold all the memory that proxying needs.
  *
  * Two rules keep the result safe. A forwarded request is marked with proxied=true and is never forwarded again, so there are no
  * cycles. And this server itself responds 404 only if no server that may have the volume failed to respond; any doubt gives 503.
@@ -50,7 +52,7 @@ struct proxy {
     struct http_req *r;
     struct vs_loop *l;
     struct fid fid;
-    struct bytes target, headers; /* of the forwarded request, from the first try on */
+    struct bytes target, headers; /* the URL and headers of the forwarded request; built at the first try */
     enum proxy_reason why;
     bool redirect, held, unknown; /* unknown: the lookup on the masters failed */
     struct addr *left; /* servers not tried yet */
@@ -60,12 +62,14 @@ struct proxy {
     /* How many peers must say that they lack an intact record, and how many have. A journal's reader gives up a needle that is
      * reported as corrupt, so all peers must agree first. The same holds before a doubted local record decides a response. */
     uint32_t peers_needed, peers_lacking;
-    enum proxy_source next_source;
+    enum proxy_source next_source; /* where to get more servers once `left` is empty */
     bool has_share;
-    bool may_exist; /* a master calls the volume unavailable; or volumes can move, and no master has denied that it exists */
+    /* The volume may exist although no server has supplied it: a master calls it unavailable, or volumes can move and no master has
+     * denied that it exists. */
+    bool may_exist;
     enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* a response marked as stale or doubted is the last choice */
-    struct addr stale_at;
-    bool allows_stale, reads_deleted; /* as this server has decided for the client */
+    struct addr stale_at; /* the server whose response was put off */
+    bool allows_stale, reads_deleted; /* whether this server lets the client read stale data, and deleted files */
     bool has_declined_stale;          /* a server has the file, but may be stale, which is not allowed */
 };
 
@@ -137,7 +141,8 @@ static void reply_for(struct proxy *p)
     }
 }
 
-/* Ends a proxy that found no usable response. For the reasons from PROXY_BUSY on, the local replica gets the request back. */
+/* Ends a proxy that found no usable response. If the reason was the download limit, a stale replica or a doubted record, the local
+ * replica gets the request back. */
 static void give_up(struct proxy *p)
 {
     struct http_req *r = p->r;
@@ -217,7 +222,7 @@ static bool passes(struct bytes name)
 }
 
 /* Copies the peer's headers into the response. The peer has already limited caching by the blob's TTL. Whether the response is
- * private depends on this server, which admitted the client. */
+ * marked private for caches depends on this server, which admitted the client. */
 static void add_peers_headers(const struct proxy *p, const struct http_head *head)
 {
     struct cache_limits limits = cache_limits_of(p->reads_deleted, 0);
@@ -232,7 +237,7 @@ static bool is_of_no_use(const struct proxy *p, const struct http_head *head)
 {
     bool busy = head->status >= 500 || head->status == 429;
     struct bytes reason = http_header_get(head, "X-Dfs-Reason");
-    if (p->why == PROXY_IN_DOUBT) /* SeaweedFS has the same 404 for a file and for a volume */
+    if (p->why == PROXY_IN_DOUBT) /* a 404 must name the file as its reason; SeaweedFS's could also mean the volume */
         return busy || (head->status == 404 && !bytes_eq(reason, BYTES_LIT("needle")));
     if (p->why != PROXY_NOT_HERE) /* the file exists here, so a 404 from a peer does not prove that it is gone */
         return busy || head->status == 404;
@@ -330,7 +335,7 @@ static bool is_forwarded(const struct http_head *h, struct bytes name)
     return false;
 }
 
-/* Builds the forwarded request's headers: the token, the conditions and the range. It has all of them or fails, because a missing
+/* Builds the forwarded request's headers: the token, the conditions and the range. None of them is ever left out, because a missing
  * condition would change the request. Returns BYTES_NONE if out of memory. */
 static struct bytes forward_headers(const struct proxy *p)
 {
@@ -402,7 +407,7 @@ static void send_away(struct proxy *p, int status, const struct volume_locations
     }
     const char *host = addr_for_redirect(order[count - 1]->public_url, order[count - 1]->url);
     vs_reply_begin(r, status);
-    http_reply_header(r, "Cache-Control", BYTES_LIT("no-cache")); /* volumes move, whatever 301 says */
+    http_reply_header(r, "Cache-Control", BYTES_LIT("no-cache")); /* a 301 must not be cached: volumes move */
     http_reply_headerf(r, "Location", "%s%s%.*s?%.*s%s" PROXY_MARK, addr_scheme(host), host, (int)r->head.path.n, r->head.path.p,
                        (int)r->head.query.n, r->head.query.p, r->head.query.n > 0 ? "&" : "");
     http_reply_bytes(r, BYTES_NONE);
@@ -410,14 +415,14 @@ static void send_away(struct proxy *p, int status, const struct volume_locations
     http_req_drop(r);
 }
 
-/* Makes `at` the list of servers to try, and asks the best one. Silent peers are skipped if the local replica is a fallback for a
- * stale or doubted read. */
+/* Makes `at` the list of servers to try, and asks the best one. If the read is forwarded only because the local replica may be
+ * stale or its record is doubted, peers that have stopped responding are skipped. */
 static void fetch_away(struct proxy *p, const struct volume_locations *at)
 {
     struct data_path *s = p->l->data;
     free(p->left);
     p->left_count = 0;
-    if (p->peers_lacking < p->peers_needed) /* the same peers may be asked again */
+    if (p->peers_lacking < p->peers_needed) /* start the count again, because the new list may repeat peers */
         p->peers_lacking = 0;
     p->left = calloc(at->count, sizeof *p->left);
     if (p->left == NULL) {
@@ -532,7 +537,7 @@ static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why
     if (is_bad_here && store_volume_facts(p->l->data->store, fid->volume_id, &v) &&
         (why == PROXY_DOUBTED_RECORD || collection_holds_journals(v.role)))
         p->peers_needed = v.copies - 1u;
-    bool held = op->held; /* the hold passes to the proxy */
+    bool held = op->held; /* op's reference to the request passes to the proxy */
     op->held = false;
     read_op_release(op);
     if (!held)

@@ -1,8 +1,9 @@
 /* Decides whether the local replica is current enough to serve a read. read_eligibility.h has the table of results.
  *
- * The leader may have removed this replica from its set without this server's knowledge, and the replica would then miss writes. A
- * member of a managed set may serve a read if it is in sync, was compared with its peers since it was opened, and has one of two
- * proofs:
+ * The leading master (the *leader*) may have removed this replica from its replica set without this server's knowledge, and the
+ * replica would then miss writes. The set's *generation* rises with each change of its members. A set is *managed* unless it has a
+ * single replica or one on a SeaweedFS server. A member of a managed set may serve a read if it is in sync, was compared with its
+ * peers since it was opened, and has one of two proofs:
  *
  *   - A lease from the leader, which removes no member that may still be serving under one. This is the usual case, and costs no
  *     message.
@@ -24,7 +25,8 @@
 
 static void decide(struct read_eligibility *x);
 
-/* Whether the view proves the replica current. `confirmed` is the generation that a poll has confirmed, or 0. */
+/* Whether this server's view of the replica set proves the replica current. `confirmed` is the generation that a poll has
+ * confirmed, or 0. */
 static bool may_serve(const struct set_view *v, uint32_t confirmed)
 {
     if (v->lacks_writes)
@@ -50,7 +52,7 @@ bool read_still_eligible(struct sets *sets, uint32_t volume_id)
 
 static void on_waited(struct set_wait *w, int rc)
 {
-    (void)rc; /* the view has the outcome */
+    (void)rc; /* decide() reads the outcome from the current state of the set */
     decide(CONTAINER_OF(w, struct read_eligibility, wait));
 }
 
@@ -89,7 +91,8 @@ static void let_settle(struct read_eligibility *x)
 }
 
 /* Whether the read should wait for the replica's role, verification or lease. It waits only once, and only if no other server can
- * help. A set with one member may come from a backup, which only the leader can detect. */
+ * help. Even a set with one member waits, because its files may have been restored from a backup, which only the leader can
+ * detect. */
 static bool should_settle(const struct read_eligibility *x, const struct set_view *v)
 {
     bool is_on_its_own = v->role == SET_IN_SYNC && (v->count == 0 || (x->relayed && !v->checked));
@@ -110,7 +113,7 @@ static void decide(struct read_eligibility *x)
         let_settle(x);
     else if (v.generation != x->asked && x->polls < POLLS_MAX)
         poll_peers(x, v.generation);
-    else if (v.role == SET_UNMANAGED) /* a legacy peer would respond whether or not it is still a member */
+    else if (v.role == SET_UNMANAGED) /* not forwarded: a SeaweedFS peer would respond even if it is no longer a member */
         x->done(x->arg, READ_SERVE_STALE);
     else if (x->relayed)
         x->done(x->arg, v.role == SET_IN_SYNC || v.role == SET_UNKNOWN ? READ_SERVE_STALE : READ_REJECT);

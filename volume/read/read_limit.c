@@ -11,7 +11,7 @@
 #include "needle/check.h"
 
 struct read_waiter {
-    struct vs_request q; /* first: the request's user */
+    struct vs_request q; /* must be first, because r->user points at it */
     struct in_flight_waiter waiter;
     struct http_req *r;
     uint64_t bytes;
@@ -63,7 +63,8 @@ bool read_limit_acquire(struct read_op *op, uint64_t bytes)
 {
     struct http_req *r = op->r;
     struct read_waiter *t = waiter_of(r);
-    /* The chunks of a manifest are counted where they are read, possibly here, so the manifest must not block them. */
+    /* A manifest, which lists the chunks of a large blob, is not counted. Its chunks are counted where they are read, possibly on
+     * this server, and the manifest must not block them. */
     if (op->head || op->mf != NULL || (t != NULL && t->in))
         return true;
     if (in_flight_try(&op->l->data->downloads, bytes)) {

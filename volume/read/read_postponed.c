@@ -23,7 +23,7 @@ static void resume_all(void *arg)
     l->postponed = NULL;
     loop_timer_release(&l->postponed_timer);
     while (p != NULL) {
-        struct postponed_read *next = p->next; /* p ends with its request */
+        struct postponed_read *next = p->next; /* p is in the request's memory, and is freed with it */
         struct http_req *r = p->r;
 
         if (!loop_is_current(l->loop))
@@ -40,8 +40,8 @@ void vs_read_loop_stop(struct vs_loop *l)
     resume_all(l);
 }
 
-/* Whether the read may wait for another pause.  Peers and dfs's own clients, which ask for interim responses, never do: they would
- * rather try another replica, and do their own waiting. */
+/* Whether the read may wait for another pause.  Requests of other volume servers and of dfs's own clients, which are recognized by
+ * asking for interim responses, never wait here.  Their senders would rather try another replica, and do their own waiting. */
 static bool may_wait(const struct http_req *r)
 {
     uint64_t waited_ms = (clock_mono_ns() - r->start_ns) / 1000000;

@@ -176,8 +176,8 @@ static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t
     add_pairs(r, pairs, limits);
 }
 
-/* Parses the file's stored headers; NULL if there are none. The pairs of an S3 chunk are skipped, because they are checksums that
- * are of no use to its reader. */
+/* Parses the file's stored headers; NULL if there are none. A chunk of an S3 object has checksums in their place, which are skipped
+ * because they are of no use to its reader. */
 static json_t *load_pairs(const struct read_op *op)
 {
     const struct needle *n = &op->nr.needle;
@@ -249,7 +249,8 @@ static void respond_from_memory(struct read_op *op, struct bytes data)
 
 /* ---- the response ---- */
 
-/* Chooses the media type and encoding. The headers of multipart ranges are built after this loop step, so they need copies. */
+/* Chooses the media type and encoding. For a response with several ranges both are copied, because the headers of its parts are
+ * built later, when the originals may be gone. */
 static void choose_labels(struct read_op *op, struct bytes name, bool gzip, json_t *pairs)
 {
     op->type = say(op, pairs, SAID_TYPE);
@@ -336,7 +337,9 @@ void read_unverified_response(struct read_op *op)
     http_reply_begin(r, count > 0 ? 206 : 416);
     if (op->stale)
         http_reply_header(r, STALE_HEADER, BYTES_LIT("true"));
-    else if (!op->relayed && range_list_is_offered(&op->nr)) /* a proxy would pass the offer on as its own */
+    /* Tell the client that it may list several ranges in one request. A proxying server is not told, because it would pass the
+     * offer on as its own. */
+    else if (!op->relayed && range_list_is_offered(&op->nr))
         http_reply_own_header(r, BYTES_LIT(RANGE_LIST_OFFER_HEADER), BYTES_LIT("true"));
     http_reply_own_header(r, BYTES_LIT("Content-Type"), BYTES_LIT("application/octet-stream"));
     cache_add_headers(r, cache_limits_of(op->nr.read_deleted, 0), BYTES_NONE, BYTES_NONE);

@@ -24,8 +24,8 @@ struct bytes read_etag(const struct read_op *op, bool gzip, char out[READ_ETAG_M
 
 /* ---- header fields ---- */
 
-/* Stores a header's value in its slot. A list of entity tags may continue in another line. Any other field that appears twice is
- * unreliable, and is treated as empty. */
+/* Stores a header's value in its slot. If-Match and If-None-Match may be repeated, which is noted in more_lines. Any other field
+ * that appears twice is unreliable, and is treated as empty. */
 static void keep_field(struct read_wants *w, struct bytes *slot, struct bytes value)
 {
     if (slot->p == NULL)
@@ -89,7 +89,8 @@ struct needle_range read_single_range(const struct read_wants *w)
     uint32_t count;
     bool is_conditional = w->if_range.p != NULL || w->if_match.p != NULL || w->if_none_match.p != NULL ||
                           w->if_modified_since.p != NULL || w->if_unmodified_since.p != NULL;
-    /* The length is not known yet. A range that depends on it ends at this assumed one, beyond any real record. */
+    /* The file's length is not known yet, so one beyond any real record is assumed. A range that depends on the length then ends
+     * exactly there, and is rejected below. */
     const uint64_t length = (uint64_t)NEEDLE_BODY_MAX + 1;
     if (is_conditional || w->range.n == 0 || http_range_parse(w->range, length, ranges, &count) != HTTP_RANGE_OK || count != 1 ||
         ranges[0].count > NEEDLE_READ_RANGE_MAX || ranges[0].first + ranges[0].count == length)
@@ -185,7 +186,8 @@ bool read_range_applies(const struct read_op *op, bool gzip)
         return false;
     if (v.p == NULL || bytes_eq(v, read_etag(op, gzip, text)))
         return true;
-    /* A date cannot distinguish the forms of a file, and clients that have seen an entity tag do not send a date. */
+    /* A date in If-Range counts only for a file with one form, because a date cannot tell the forms apart. Clients that have seen
+     * an entity tag send that instead. */
     bool one_form = (op->nr.needle.flags & NEEDLE_COMPRESSED) == 0;
     return one_form && op->nr.needle.last_modified_s != 0 && http_date_parse(v, &t) == 0 && t == read_modified_s(op);
 }

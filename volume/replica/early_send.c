@@ -1,4 +1,4 @@
-/* Sends a large upload to the peers while it is still arriving, so that the two transfers overlap.
+/* Sends a large upload to the other replicas (the *peers*) while it is still arriving, so that the two transfers overlap.
  *
  * The client's body grows in a stage, the engine's buffer for an upload. Each early request announces the full length, and more()
  * feeds it from the stage but withholds the end. When the upload is complete and verified, the real call to the peer *adopts* an
@@ -24,7 +24,7 @@ struct early_call {
     size_t target_bytes, header_bytes;
     struct stage_send feed;
 
-    /* of the request that has adopted it; ops is NULL until then */
+    /* The callbacks of the real call that has adopted this request. ops is NULL until then. */
     const struct http_call_ops *ops;
     void *arg;
     void (*on_progress)(void *arg, uint32_t spent_ms);
@@ -33,16 +33,16 @@ struct early_call {
 struct early_send {
     struct vs_loop *l;
     struct stage *stage; /* pinned, because a read of its file may outlast the upload */
-    uint32_t stage_resets;
+    uint32_t stage_resets; /* stage_resets() at the start; a change means that the stage has dropped its bytes */
     bool from_file;
-    uint64_t bytes, stamp_ns; /* the timestamp is 0 after a cancel */
+    uint64_t bytes, stamp_ns; /* the upload's full length, and the write's timestamp, which is 0 after a cancel */
     struct stamp_hold hold;
 
-    uint32_t bytes_per_ms;
-    uint64_t credited_bytes, due_ms; /* each byte that arrives postpones the cancel */
+    uint32_t bytes_per_ms; /* the minimum rate at which the client must send */
+    uint64_t credited_bytes, due_ms; /* the cancel comes at due_ms, which the credited bytes have postponed */
     struct loop_timer timer;
 
-    bool freed; /* the owner has let go, and the last read of the file frees this */
+    bool freed; /* early_send_free() was called; the last read of the staging file frees this struct */
     uint32_t count, capacity;
     struct early_call calls[];
 };

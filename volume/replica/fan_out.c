@@ -1,9 +1,10 @@
-/* Sends a large put to another data center only once.  The member that receives it there is the *head*, and the members to which
- * the head passes it on are its *recipients*.
+/* Sends a large put to another data center only once.  The member of the replica set that receives it there is the *head*, and the
+ * members to which the head passes it on are its *recipients*.
  *
- * The first half runs on the primary: it plans the heads, and reads each recipient's result from the head's response.  The second
- * half runs on a head: it calls the recipients while its own write runs, and notes one letter for each.  A head neither rolls back
- * nor starts another round.  The primary calls an unconfirmed recipient itself.  Everything runs on the write's loop. */
+ * The first half of this file runs on the *primary*, the server that got the put from the client: it plans the heads, and reads
+ * each recipient's result from the head's response.  The second half runs on a head: it calls the recipients while its own write
+ * runs, and reports each one's result as one letter.  A head neither undoes a failed write nor retries it.  The primary calls an
+ * unconfirmed recipient itself.  Everything runs on the write's loop. */
 #include "volume/replica/fan_out.h"
 
 #include <stdlib.h>
@@ -28,7 +29,8 @@ static bool is_far(const struct peer *peer)
     return peer->at.data_center[0] != '\0' && !site_is_near(peer->at.data_center);
 }
 
-/* Whether a write to one of the peers timed out recently.  The put that probes such a peer must go there directly. */
+/* Whether a write to one of the peers timed out recently.  The next put tests whether such a peer works again, so it must not go
+ * through a head. */
 static bool has_suspect(const struct vs_loop *l, const struct peer *const *peers, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
@@ -107,7 +109,7 @@ bool fan_out_take_result(const struct replica_call *head, uint32_t position, str
         call->replaced = result == FAN_OUT_REPLACED;
         return true;
     }
-    call->in_doubt |= head->rc != DFS_EUNAVAILABLE || head->in_doubt; /* the put may have reached it, or may yet */
+    call->in_doubt |= head->rc != DFS_EUNAVAILABLE || head->in_doubt; /* the recipient may have got the put, or may yet */
     if (result != FAN_OUT_HANGS && !call->watched.is_silent)
         return false;
     call->rc = DFS_ETIMEOUT;
@@ -147,8 +149,8 @@ static void on_call(struct replica_call *call)
     f->done(f);
 }
 
-/* Returns the member that the primary has named, or NULL to leave a member that this server cannot reach to the primary.  The
- * address comes from the replica set, never from the request. */
+/* Returns the member that the primary has named as a recipient.  Returns NULL if this server does not know it or cannot reach it,
+ * which leaves that member to the primary.  The address comes from the replica set, never from the request. */
 static const struct peer *find_recipient(struct sets *sets, const struct set_view *set, uint32_t recipient)
 {
     for (uint32_t i = 0; i < set->count; i++)

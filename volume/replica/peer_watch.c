@@ -1,9 +1,11 @@
-/* Pings the peers whose responses to writes are overdue, to tell a slow disk from a stopped server.
+/* Pings the peers (servers with other replicas) whose responses to writes are overdue, to tell a slow disk from a stopped
+ * server.
  *
  * Each loop keeps a list of its calls in flight. One timer checks them all, so a timely write costs only two list operations. A
  * call without progress for PEER_QUIET_MS causes a ping to its peer's gRPC port, and all calls to that peer share the ping. If the
- * peer responds, its calls wait on, unless it has left the set and is no longer needed. If nothing at all is heard from the peer,
- * its stalled calls time out at once, and the leader is told. */
+ * peer responds, its calls wait on, unless it has left the replica set and is no longer needed. If nothing at all is heard from the
+ * peer, its stalled calls time out at once, and the leading master is told. A write that another server passes on to the peer has
+ * no call of its own here; its *carrier* is the call to that server. */
 #include "volume/replica/peer_watch.h"
 
 #include <stdlib.h>
@@ -20,7 +22,7 @@
 
 struct ping {
     struct peer_watch *watch;
-    const struct peer *peer; /* NULL: free */
+    const struct peer *peer; /* NULL if this slot is free */
     struct grpc_channel *channel;
     uint64_t sent_ms;
     bool is_answered, has_other_response;
@@ -83,7 +85,7 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes, const Prot
     LIST_FOREACH(c, &w->calls, link) {
         if (c->peer != p->peer)
             continue;
-        if (!is_lost || is_silent) /* otherwise the next ping follows at once */
+        if (!is_lost || is_silent) /* after a lost ping that proves nothing, the next ping follows at once */
             c->heard_ms = now_ms;
         c->is_silent = is_silent && progress_ms(c) < p->sent_ms;
         if (c->carrier == NULL && (c->is_silent || c->is_needless(c)))
@@ -124,7 +126,7 @@ static void ping(struct peer_watch *w, const struct peer *peer)
         ping_end(p);
     if (p->channel == NULL && grpc_channel_new(w->loop, &peer->at.addr, &no_ops, NULL, &p->channel) != 0)
         return; /* the call has its own deadline */
-    sets_report_no_response(w->sets, peer); /* the ping does not test the port that writes use */
+    sets_report_no_response(w->sets, peer); /* reported in any case, as the ping does not test the port for writes */
     p->watch = w;
     p->peer = peer;
     p->is_answered = p->has_other_response = false;
@@ -155,7 +157,7 @@ static void on_tick(void *arg)
     bool has_connections = close_unused(w);
 
     LIST_FOREACH(c, &w->calls, link) {
-        c->heard_ms = heard_ms(c); /* kept, because the carrier may end first */
+        c->heard_ms = heard_ms(c); /* saved in c, because the carrier's call may end before c */
         if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS + cpu_shortage_grace_ms())
             ping(w, c->peer);
     }

@@ -1,9 +1,10 @@
-/* Sends several small puts to a peer in one request, which is called a group.  This is the primary's side, and
- * volume/write/group_write.c is the peer's.
+/* Sends several small puts to a peer in one request, which is called a group.  This is the side of the server that got the puts
+ * from the clients, and volume/write/group_write.c is that of the peer, which has another replica.
  *
- * put_groups_add() puts each call into an open group for the same peer, volume and parameters.  send_all() sends all open groups at
- * the end of the loop's step, so grouping adds no wait.  The response has one result for each put.  on_done() hands each call its
- * result, and replica_call.c judges it like the response to a request of its own.  Everything runs on the loop's thread. */
+ * put_groups_add() puts each call into an open group for the same peer, volume and parameters.  send_all() sends all open groups
+ * once the event loop has handled its ready events, so grouping adds no wait.  The response has one result for each put.  on_done()
+ * hands each call its result, and replica_call.c judges it like the response to a request of its own.  Everything runs on the
+ * loop's thread. */
 #include "volume/replica/put_group.h"
 
 #include <event2/event.h>
@@ -19,8 +20,8 @@
 #define GROUP_HEADER_LINE REPLICA_HEADER ": group\r\n"
 
 struct put_group {
-    STAILQ_ENTRY(put_group) link; /* while it is open */
-    bool fresh;
+    STAILQ_ENTRY(put_group) link; /* in the list of open groups, until the group is sent */
+    bool fresh; /* the request must use a new connection */
     uint32_t count;
     size_t bytes; /* of the request's body */
     struct replica_call *calls[GROUP_PUTS_MAX];
@@ -91,7 +92,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     bool is_unclear = rc == 0 && !has_results && status < 400;
 
     peer_watch_remove(&g->watched);
-    if (is_unclear && g->calls[0]->takes_groups) /* otherwise the puts are repeated singly */
+    if (is_unclear && g->calls[0]->takes_groups) /* if the peer knows no groups, the puts are repeated singly instead */
         rc = DFS_EPROTO;
     for (uint32_t i = 0; i < g->count; i++) {
         g->calls[i]->in_doubt |= is_unclear;
@@ -199,8 +200,9 @@ static size_t bytes_in_group(const struct replica_call *call)
     return group_entry_bytes(call->body->meta) + call->body->data_bytes;
 }
 
-/* Whether the call is a small put to a managed set that a group can carry.  Only a server of the cluster may send a group, so this
- * server also needs a cluster key of either kind. */
+/* Whether a group can carry the call: it must be a small put to a replica set whose writes carry a generation.  Only a server of
+ * the cluster may send a group, so this server must also have a cluster key: one that it sends in a header (key_line), or one from
+ * the key file. */
 static bool may_join(const struct replica_call *call)
 {
     const struct replicated_write *w = call->owner;
@@ -211,7 +213,8 @@ static bool may_join(const struct replica_call *call)
            w->asked.reserve.kind == CLAIM_NONE && (w->key_line[0] != '\0' || keyring_count() != 0);
 }
 
-/* Whether the call can join this group: it agrees in all that the request says only once, and the group has room. */
+/* Whether the call can join this group: it has the group's peer, volume, generation, tenant, durability and kind of connection, and
+ * the group has room. */
 static bool fits(const struct put_group *g, const struct replica_call *call, bool fresh)
 {
     const struct replica_call *first = g->calls[0];
@@ -238,7 +241,7 @@ bool put_groups_add(struct put_groups *groups, struct replica_call *call, bool f
         if (g == NULL)
             return false;
         g->fresh = fresh;
-        g->bytes = 1; /* the number of puts */
+        g->bytes = 1; /* the body's first byte, which has the number of puts */
         STAILQ_INSERT_TAIL(&groups->open, g, link);
         event_active(&groups->send_event, EV_WRITE, 0);
     }

@@ -11,14 +11,14 @@ struct index_check {
     /* in */
     int dat_fd, idx_fd;
     uint8_t version;
-    unsigned width; /* of the index's offsets; 0 = whichever fits */
-    uint64_t dat_bytes, idx_from, idx_bytes;
+    unsigned width; /* bytes per offset in the index; 0 = whichever width fits the file */
+    uint64_t dat_bytes, idx_from, idx_bytes; /* the length of the .dat, and the range of the .idx to check */
     bool lenient;                 /* tolerate fewer than BAD_KEYS_MAX bad keys, if some record is intact */
     bool (*cancelled)(void *arg); /* called before each entry */
     void *arg;
 
     /* out */
-    uint64_t last_pos, last_ns; /* of the last intact record */
+    uint64_t last_pos, last_ns; /* the offset and the append time of the last intact record */
     uint32_t bad_count;
     uint64_t bad_keys[BAD_KEYS_MAX]; /* keys whose last entry so far points at no intact record */
 };

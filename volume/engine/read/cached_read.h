@@ -1,17 +1,17 @@
 /* Reads large records for an event loop that is not attached to the store, such as that of an S3 gateway in the same process
  * (net/local_store.h).
  *
- * These reads succeed only for a record that has block sums (cache/block_sums.h) and is in the page cache, so they need no reader
- * pool and no callback.  Any loop; volume_read.c and volume_read_large.c implement them. */
+ * These reads succeed only for a record that has cached checksums of its blocks (cache/block_sums.h) and is in the page cache, so
+ * they need no reader pool and no callback.  Any loop; volume_read.c and volume_read_large.c implement them. */
 #ifndef DFS_VOLUME_ENGINE_READ_CACHED_READ_H
 #define DFS_VOLUME_ENGINE_READ_CACHED_READ_H
 
 #include "net/local_store.h"
 #include "volume/engine/needle_io.h"
 
-/* Opens the record r->fid of r->store, and sets r->needle and r->data_crc.  Returns false unless the record is content of a gateway
- * and can be read in this way.  A partial read names its range in r->wanted.  Whatever the result, the caller calls
- * needle_read_release(). */
+/* Opens the record r->fid of r->store, and sets r->needle and r->data_crc.  Returns false unless the record holds data that a
+ * gateway stored, has such checksums and is in the page cache.  A partial read names its range in r->wanted.  Whatever the result,
+ * the caller calls needle_read_release(). */
 bool cached_read_open(struct needle_read *r);
 /* Returns the length and the CRC of the open record's data. */
 struct local_needle cached_read_needle(const struct needle_read *r);

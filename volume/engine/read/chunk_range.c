@@ -13,7 +13,7 @@ static_assert(CHUNK_BYTES % S3_SUM_BLOCK_BYTES == 0, "a buffer holds whole block
 static_assert(S3_SUM_BLOCK_BYTES % SUM_BLOCK_BYTES == 0, "the blocks also cover those of computed sums");
 
 struct extent {
-    uint64_t first, end; /* in the data */
+    uint64_t first, end; /* offsets in the record's data */
 };
 
 /* Returns the whole blocks that cover r->wanted, cut off at data_bytes. */
@@ -25,8 +25,8 @@ static struct extent blocks_of_range(const struct needle_read *r, uint64_t data_
     return (struct extent){min_u64(first * S3_SUM_BLOCK_BYTES, data_bytes), min_u64(end * S3_SUM_BLOCK_BYTES, data_bytes)};
 }
 
-/* Like blocks_of_range(), before the header is read. The length of the data is not known yet, so the end of the record stands in
- * for it. */
+/* Like blocks_of_range(), for use before the record's header is read. The length of the data is not known then, so the blocks are
+ * cut off at the end of the record. */
 static struct extent blocks_in_record(const struct needle_read *r, const struct volume_gen *g)
 {
     return blocks_of_range(r, r->record_bytes - needle_data_offset(g->version));

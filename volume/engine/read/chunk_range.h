@@ -11,12 +11,12 @@
 
 /* Returns whether the blocks of the range seem to be in the page cache.  Never blocks. */
 bool chunk_range_is_cached(const struct needle_read *r, const struct volume_gen *g);
-/* Requests the blocks of the range and both ends of the record from the disk.  Reading them then starts none of the kernel's
- * readahead.  Reader pool. */
+/* Requests the blocks of the range and the record's header and trailer from the disk.  This keeps the later reads from starting the
+ * kernel's readahead.  Call it on a thread of the reader pool. */
 void chunk_range_prefetch(const struct needle_read *r, const struct volume_gen *g);
-/* Verifies the blocks of the range with the stored sums, once the ends of the record are in r->needle.  *out gets a reference to
- * the sums if they confirm the blocks, and NULL otherwise.  DFS_EIO, DFS_ECORRUPT: the blocks cannot be read.  DFS_ENOMEM.  Reader
- * pool. */
+/* Verifies the blocks of the range with the stored sums, once the record's header and trailer are decoded into r->needle.  *out
+ * gets a reference to the sums if they confirm the blocks, and NULL otherwise.  DFS_EIO, DFS_ECORRUPT: the blocks cannot be read.
+ * DFS_ENOMEM.  Call it on a thread of the reader pool. */
 int chunk_range_verify(const struct needle_read *r, const struct volume_gen *g, struct block_sums **out);
 
 #endif

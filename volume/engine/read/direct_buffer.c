@@ -19,13 +19,13 @@
 
 struct run {
     uint16_t slots; /* 0: no buffer begins here */
-    bool is_kept;   /* it is from direct_buffer_new() */
+    bool is_kept;   /* the buffer is from direct_buffer_new(), so its owner may keep it indefinitely */
 };
 
 static char *_Atomic region;
 static pthread_once_t region_once = PTHREAD_ONCE_INIT;
 static _Atomic uint64_t shortages;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of the next two; no other lock is taken under it */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards `runs` and `kept_slots`; no other lock is taken under it */
 static struct run runs[SLOTS];
 static size_t kept_slots;
 
@@ -42,7 +42,7 @@ static void allocate_region(void)
 /* Takes the first free run of that length among the first usable_slots.  If there is none, counts a shortage and returns NULL. */
 static void *place_locked(struct run run, size_t usable_slots)
 {
-    size_t first = 0, end = 0; /* of the free slots that were passed last */
+    size_t first = 0, end = 0; /* the run of free slots that the search has just passed */
 
     while (end - first < run.slots && end < usable_slots) {
         if (runs[end].slots == 0) {

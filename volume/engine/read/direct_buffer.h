@@ -2,8 +2,8 @@
  *
  * With small pages a read of 1 MiB has more segments than many devices accept in one request, so the process keeps a region of huge
  * pages.  The region uses three eighths of `pool_bytes` (-poolMB) and at most 48 MiB, and a page takes no memory before its first
- * use.  Buffers are aligned to a page, and nobody waits for one.  A buffer is either kept for as long as its owner likes, or
- * *borrowed*, and then given back when others run short. */
+ * use.  Buffers are aligned to a page, and no call waits for one to become free.  A buffer is either kept for as long as its owner
+ * likes, or *borrowed*, and then given back when others run short. */
 #ifndef DFS_VOLUME_ENGINE_READ_DIRECT_BUFFER_H
 #define DFS_VOLUME_ENGINE_READ_DIRECT_BUFFER_H
 

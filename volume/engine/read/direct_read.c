@@ -22,9 +22,10 @@ static bool is_being_written(const struct volume *v)
     return now_ms - atomic_load_explicit(&v->last_modified_mono_ms, memory_order_relaxed) < idle_ms;
 }
 
-/* Decides whether to read n bytes at pos directly.  Nothing is read directly with `-writeCache on`, from the hole of an in-place
- * vacuum, or if it is cached.  Otherwise a journal's data always is.  Other data is if its volume is not being written and the
- * write cache declines it, which also remembers this read. */
+/* Decides whether to read n bytes at pos directly. A read is never direct with `-writeCache on`, if an in-place vacuum has yet to
+ * copy the bytes into this file, or if they are in the page cache. Apart from that, the data of journals is always read directly.
+ * Other data is read directly if its volume is not being written, and the cache policy (write_cache_takes_read(), which remembers
+ * this read) does not want it in the page cache. */
 static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64_t n)
 {
     if (g->volume->shared->options.write_cache == WRITE_CACHE_ON || deferred_covers(g->deferred, pos))
@@ -33,7 +34,7 @@ static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64
         return !disk_resident(g->residency, pos, n);
     if (is_being_written(g->volume))
         return false;
-    if (disk_said_resident(g->residency, pos + n / 2, 1)) /* the pages at the ends may be there for the sake of other records */
+    if (disk_said_resident(g->residency, pos + n / 2, 1)) /* the middle, because other records share the outer pages */
         return false;
     uint64_t hash = rand_mix64(rand_mix64(g->volume->id) ^ pos);
 

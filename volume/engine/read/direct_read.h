@@ -9,11 +9,11 @@
 #include "net/sys/loop.h"
 #include "volume/engine/core/volume.h"
 
-/* A loaded record is checked this often, and gives its buffer up if another read has found no room meanwhile. */
+/* A record that holds a buffer checks this often whether another read has found no room for one, and then frees its own. */
 #define DIRECT_RECORD_HOLD_MS    1000u
-/* A volume is read through the cache for this long after a write, unless it holds a journal's data, because a direct read would
- * make the next append wait.  The shorter time is for disks with fast reads, where an append that does meet a direct read loses
- * little. */
+/* After a write, a volume is read through the cache for this long, because a direct read would make the next append wait.  Volumes
+ * with the data of journals are exempt.  The shorter time is for disks with fast reads, where an append that does meet a direct
+ * read loses little. */
 #define DIRECT_READ_IDLE_MS      250
 #define DIRECT_READ_FAST_IDLE_MS 20
 
@@ -24,7 +24,7 @@ struct direct_record {
     /* private */
     void *buffer;
     struct loop_timer timer;
-    uint64_t shortages;
+    uint64_t shortages; /* direct_buffer_shortages() when the record was attached */
 };
 
 /* Returns the n bytes at pos, or NULL if they are to be read through the cache.  They lie in *buffer, which the caller passes to

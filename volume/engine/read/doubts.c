@@ -1,7 +1,8 @@
 /* Decides which records are doubted, because the checksum of their header and metadata (the *field sum*) differs: doubts.h.
  *
  * A lock-free, set-associative table holds fingerprints of two kinds.  One stands for a record that the scrub has confirmed.  The
- * other also depends on the current period of time, and says that the record was reported to the scrub in that period. */
+ * other also depends on the current period of time, and says that the record was reported to the scrub in that period.  The scrub
+ * is the background check and repair of records.  It *confirms* a record by finding that the difference is harmless. */
 #include "volume/engine/read/doubts.h"
 
 #include <inttypes.h>
@@ -19,8 +20,8 @@
 /* The table takes 512 KB, which only a server that meets such records touches. */
 #define SETS             8192u
 #define WAYS             8u
-/* A record is reported at most once in this time.  While a peer is offline the scrub cannot decide, and each read would otherwise
- * start another pass. */
+/* A record is reported at most once in this time.  While a peer replica is offline, the scrub cannot decide whether the record is
+ * damaged, and each read would otherwise start another scrub. */
 #define REPORT_PERIOD_MS 10000u
 #define LOG_INTERVAL_MS  1000u
 

@@ -1,4 +1,5 @@
-/* Reads the ranges of a range list (listed_reads.h) with one turn in the disk queue of each data directory.
+/* Reads a *range list*, which is one request for several short ranges of records (listed_reads.h). Reads wait in a queue for their
+ * *turn* at the disk. A list takes only one turn in each data directory.
  *
  * The first uncached range of a directory is its *leader*. The leader goes to the reader pool like a single read, and the other
  * ranges of that directory are chained to it and read in its turn. The list is done when the turns of all leaders have ended. */
@@ -28,8 +29,8 @@ uint64_t needle_read_list_cost(const struct needle_read *leader)
     return cost;
 }
 
-/* Reads all ranges of a leader's turn, on the reader pool. The first loop makes the kernel fetch the other ranges without waiting,
- * and the second waits for each range. */
+/* Reads all ranges of a leader's turn, on the reader pool. The first pass makes the kernel fetch the leader's chained ranges
+ * without waiting, and the second pass waits for each range. */
 int needle_read_list(struct needle_read *leader)
 {
     struct listed_read *first = CONTAINER_OF(leader, struct listed_read, read);
@@ -89,9 +90,9 @@ static void join_turn(struct listed_reads *l, struct listed_read *r)
     l->turn_count++;
 }
 
-/* Starts a list: copies the cached ranges, and submits a turn for the others. The loop copies only up to the first range that
- * misses the cache. Even a read that does not wait makes the kernel start a request when it misses, which is too slow for a loop to
- * do for a whole list. */
+/* Starts a list: copies the cached ranges, and queues the others for the disk. The event loop copies only up to the first range
+ * that misses the cache. Even a read that does not wait makes the kernel start a request when it misses, which is too slow for a
+ * loop to do for a whole list. */
 int listed_reads_start(struct listed_reads *l)
 {
     for (struct listed_read *r = l->v; r < l->v + l->count; r++) {
@@ -122,7 +123,7 @@ bool listed_reads_are_moving(const struct listed_reads *l, uint64_t since_ms)
 
 void listed_reads_cancel(struct listed_reads *l)
 {
-    l->turn_count++; /* so that done() comes last */
+    l->turn_count++; /* an extra count, so that done() cannot run before the loop below has ended */
     for (struct listed_read *r = l->v; r < l->v + l->count; r++)
         if (is_leading(r))
             needle_read_cancel(&r->read);

@@ -1,4 +1,5 @@
-/* Reads large records, those over NEEDLE_READ_SMALL_MAX, which are verified and sent in pieces instead of being held in memory.
+/* Reads large records, those over 256 KiB (NEEDLE_READ_SMALL_MAX), which are verified and sent in pieces instead of being held in
+ * memory.
  *
  * A read takes up to three steps.  They run on its event loop as far as the page cache allows, and otherwise on the reader pool:
  *   1. The *ends*: needle_read_ends() reads the header and the trailer, which have all metadata.
@@ -7,9 +8,9 @@
  *   3. The *pieces*: the server asks for one at a time, as a copy (needle_read_piece()) or as a range of the file for sendfile()
  *      (needle_read_file_piece()).
  *
- * Every piece is compared with the block sums just before it is sent, either as a copy or in a mapping of the page cache
- * (core/hot_windows.h).  So a page that changed in the cache, or was evicted and loaded again, is noticed.  The exception is a
- * cached range that the client verifies itself (`is_checked_by_reader`).
+ * Every piece is compared with the block sums just before it is sent, either as a copy or in a *hot window*, which is a mapping of
+ * an often read part of the file (core/hot_windows.h).  So a page that changed in the cache, or was evicted and loaded again, is
+ * noticed.  The exception is a cached range that the client verifies itself (`is_checked_by_reader`).
  *
  * A record is checked if it has no sums.  It is also checked if it is wanted whole and is not in the page cache, because damage on
  * the disk is then found before the status of the response is chosen.  If that read bypasses the cache (direct_read.h), the pieces
@@ -48,7 +49,7 @@
  * is 1 to 31 bytes ahead. */
 #define COPY_ALIGNMENT     4096u
 #define PIECE_BUFFER_BYTES (PIECE_BYTES + COPY_ALIGNMENT)
-/* A copy from a mapping prefetches each line into the second-level cache. */
+/* A copy from a mapping goes one cache line at a time, and prefetches COPY_AHEAD_BYTES ahead into the second-level cache. */
 #define LINE_BYTES         64u
 #define COPY_AHEAD_BYTES   4096u
 #define COPY_LOCALITY      2
@@ -58,9 +59,9 @@
 #define PROBE_LOOP_MAX     (16u << 20)
 /* The most that is requested from the disk at once.  The kernel's readahead fetches the rest of a longer record. */
 #define PREFETCH_BYTES_MAX (9u << 20)
-/* How long a download may keep a replaced .dat from being freed while the directory rejects writes. */
+/* How long a download may keep open a .dat that a vacuum has replaced, while the directory rejects writes for lack of space. */
 #define REPLACED_GRACE_MS  10000u
-/* The hot windows may cover this multiple of -poolMB. */
+/* All hot windows together may map this many times the server's memory budget (-poolMB). */
 #define WINDOWS_POOL_TIMES 2u
 
 static_assert(PIECE_BUFFER_BYTES <= LOOP_SCRATCH_BYTES, "a cached piece is read into the loop's scratch buffer");
@@ -75,24 +76,25 @@ enum piece_source {
 
 /* The state of one read of a large record. */
 struct needle_large {
-    uint64_t data_pos;        /* in the file */
+    uint64_t data_pos;        /* the offset of the record's data in the .dat */
     struct block_sums *sums;  /* a reference; NULL until the record is ready */
     struct running_crc check; /* the CRC so far, during the check */
     bool sent;                /* cached pieces were handed out, and no error has been reported for them */
     struct local_piece piece; /* a piece that the pool reads into its own buffer; ready if `data` is not empty */
-    enum piece_source source; /* of the next piece on the loop; only needle_read_file_piece() changes it */
+    enum piece_source source; /* where the loop copies the next piece from; only needle_read_file_piece() changes it */
     bool was_resident;        /* all of the record was in the page cache when its ends were read on the loop */
 
     struct direct_record direct;
     bool has_bypassed_cache; /* the record was read directly, and its rest has not been prefetched since */
 
     struct needle_read *read;
-    bool leads;                     /* it leads a check, and is in its generation's list `checks` */
+    bool leads;                     /* this read leads a check, and is in the list read->gen->checks */
     LIST_ENTRY(needle_large) entry; /* in that list, or among the followers of a leader */
     LIST_HEAD(, needle_large) followers;
 };
 
-static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER; /* of the checks and followers; taken before a disk queue's lock */
+/* Guards the lists of running checks and of their followers.  It is taken before a disk queue's lock. */
+static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void needle_read_large_release(struct needle_read *r)
 {
@@ -157,8 +159,8 @@ static int read_trailer(struct needle_read *r, const struct volume_gen *g, struc
     return rc != 0 ? needle_read_corrupt(r, g, "the fields after its data") : 0;
 }
 
-/* Reads and decodes both ends of the record into r->needle, and checks that it is the needle that was asked for and is alive.  With
- * `cached`, returns DFS_EAGAIN rather than wait for the disk. */
+/* Reads and decodes both ends of the record into r->needle, and checks that it is the record that was asked for, and is neither
+ * deleted nor expired.  With `cached`, returns DFS_EAGAIN rather than wait for the disk. */
 static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
 {
     char head[NEEDLE_HEADER_BYTES + 4 + DOUBTS_START_BYTES];
@@ -174,12 +176,13 @@ static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
     if (rc != 0)
         return rc;
     r->is_misleading = r->is_doubted && doubts_flags(g->version, &n, start);
-    if (n.sum_differs && !gzip_looks_like(bytes_of(start, DOUBTS_START_BYTES))) /* the caller sees the data too late */
+    /* The data is not gzip, so the flag may be damage.  The caller would see the data too late to notice that itself. */
+    if (n.sum_differs && !gzip_looks_like(bytes_of(start, DOUBTS_START_BYTES)))
         n.flags &= (uint8_t)~NEEDLE_COMPRESSED;
     r->version = g->version;
     r->needle = n;
-    /* Assume the form of the checksum that this format version writes.  If the record has the other form, set_sums() corrects
-     * this. */
+    /* A CRC is stored either plain or masked.  Assume the form that this format version writes.  If the record has the other form,
+     * set_sums() corrects this. */
     r->data_crc = g->version == NEEDLE_V3 ? n.checksum : crc32c_unmask(n.checksum);
     return 0;
 }
@@ -282,8 +285,8 @@ static bool may_decide_on_loop(const struct needle_read *r)
     return r->is_partial || r->record_bytes <= PROBE_LOOP_MAX;
 }
 
-/* Returns whether the first and the last page of the record seem to be cached.  A read would tell too, but even one that does not
- * wait starts to load an absent page, which may then not be needed. */
+/* Returns whether the first and the last page of the record seem to be cached.  Trying a read would also show that, but even a read
+ * that does not wait starts to load an absent page, which may not be needed. */
 static bool has_cached_ends(const struct needle_read *r, const struct volume_gen *g)
 {
     return disk_said_resident(g->residency, r->pos, 1) && disk_said_resident(g->residency, r->pos + r->record_bytes - 1, 1);
@@ -419,8 +422,8 @@ bool needle_read_has_paid_for_check(const struct needle_read *r)
 
 /* ---- one check for many reads ---- */
 
-/* Makes l a follower of the leader's check.  A follower gives up its turn at the disk, because the leader may be waiting for
- * one. */
+/* Makes l a follower of the leader's check.  A follower gives up its turn in the disk's queue, because the leader may be waiting
+ * for such a turn. */
 static void follow_locked(struct needle_large *l, struct needle_large *leader)
 {
     needle_read_end_turn(l->read);
@@ -486,8 +489,8 @@ void needle_read_check_over(struct needle_read *r)
     LIST_INIT(&leader->followers);
 }
 
-/* Decides on the loop what follows the ends.  Returns 0 if pieces can be taken now, or DFS_EAGAIN after it has begun or joined a
- * check. */
+/* Decides, on the loop and after the ends were read, whether the record needs a check.  Returns 0 if pieces can be taken now, or
+ * DFS_EAGAIN after it has begun or joined a check. */
 int needle_read_large_ready(struct needle_read *r)
 {
     if (r->meta_only)
@@ -536,9 +539,9 @@ static void set_verified(struct local_piece *p, const struct blocks *b, const ch
     p->crc = block_sums_crc_before(b->sums, b->end);
 }
 
-/* Returns whether the record may be sent with sendfile().  That would send the zeros of a hole that an in-place vacuum has yet to
- * fill.  A hole that is punched later in a journal's data would change pages that sendfile() has left in a socket.  The call also
- * needs a descriptor that stays open. */
+/* Returns whether the record may be sent with sendfile().  It may not in three cases.  If an in-place vacuum has yet to copy the
+ * record into this file, zeros would be sent.  In a journal's data, a hole that is punched later would change pages that sendfile()
+ * has left in a socket.  And a file that the file cache manages has no descriptor that stays open. */
 static bool may_send_file(const struct needle_read *r)
 {
     return !deferred_covers(r->gen->deferred, r->pos) && volume_role(r->volume) != COLLECTION_JOURNAL_DATA &&
@@ -623,8 +626,8 @@ static bool verify_in_place(const struct needle_read *r, struct local_piece *p)
     return true;
 }
 
-/* Verifies a cached piece that will be sent from the file.  If that fails in place, a copy is read, which tells whether the piece
- * is corrupt, absent, or just not mapped. */
+/* Verifies a cached piece that will be sent from the file.  If the piece cannot be verified in a hot window, a copy is read, which
+ * tells whether the piece is corrupt, absent, or just not mapped. */
 static int verify_file_piece(const struct needle_read *r, struct local_piece *p)
 {
     return verify_in_place(r, p) ? 0 : read_piece(r, p, FROM_CACHE_COUNTED);
@@ -751,7 +754,7 @@ bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, 
         l->source = FROM_WINDOW;
         return false;
     }
-    l->source = FROM_CACHE_COUNTED; /* a copy is needed only if the window has declined */
+    l->source = FROM_CACHE_COUNTED; /* from here on, a copy is made only if no hot window could verify the piece */
     uint64_t bytes = prepare_file_piece(r, off, want);
 
     if (bytes == 0)
@@ -762,7 +765,7 @@ bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, 
     return true;
 }
 
-/* ---- pieces that others take ---- */
+/* ---- pieces for a gateway in the same process (cached_read.h) ---- */
 
 bool needle_read_open_cached(struct needle_read *r)
 {

@@ -84,8 +84,8 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
     return 0;
 }
 
-/* Reads r->range into `out`, for a range list. If the header is not cached, RANGE_ASK asks for the range too, so that the disk
- * reads both at once. */
+/* Reads r->range into `out`, for a request that lists several ranges. RANGE_ASK starts the disk's reads without waiting for them.
+ * If the header is not cached, it requests the range too, so that the disk reads both at once. */
 int needle_read_range_into(struct needle_read *r, char *out, enum range_effort effort)
 {
     struct volume_gen *g = r->gen;

@@ -1,5 +1,6 @@
-/* Fetches records and catalog entries of a coded volume from its shards (content.h). The shards are on several servers, so each
- * call may wait for the network. */
+/* Fetches records of an erasure-coded volume from its shards (content.h). The volume keeps only a *stub* for each such record, and
+ * the shards also have a *catalog* of all stubs, sorted by key. The shards are on several servers, so each call may wait for the
+ * network. */
 #include "volume/engine/records/content.h"
 
 #include "needle/err.h"

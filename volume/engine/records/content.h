@@ -9,8 +9,8 @@
 
 /* Reads a range of the content, of any length. */
 int content_read(const struct store_shared *shared, uint64_t shard_set, uint64_t offset, size_t n, void *out);
-/* Reads a part of the whole record of an index entry, from the .dat or through its stub. The part must be inside the record. If the
- * part is all of a stub's record, it is checked against the stub. */
+/* Reads n bytes at `offset` in the record of an index entry: from the .dat, or from the shards if the entry is a stub's. The range
+ * must be inside the record. If it is the whole record of a stub, it is checked against the stub. */
 int volume_gen_read_record(const struct volume_gen *g, const struct idx_row *row, uint64_t offset, size_t n, void *out);
 
 /* Finds the catalog in the content of a shard set. DFS_ECORRUPT: the shard set belongs to another volume than v. */

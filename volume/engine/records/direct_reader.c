@@ -41,7 +41,9 @@ static bool read_pages(const struct direct_reader *p, size_t at, size_t n)
 
     if (p->direct)
         return disk_read_direct(p->fd, p->window + at, n, pos, &got) == 0 && got >= needed;
-    if (p->gen != NULL && !file_cache_is_handle(p->gen->fd)) /* a failure to open it would count as lost pages */
+    /* A .dat is read through its volume, unless the file cache may have closed it: a failure to reopen it would count as lost
+     * pages. */
+    if (p->gen != NULL && !file_cache_is_handle(p->gen->fd))
         return volume_gen_read(p->gen, p->window + at, needed, pos) == 0;
     return disk_read(p->fd, p->window + at, needed, pos, NULL) == 0;
 }

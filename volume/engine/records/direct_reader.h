@@ -1,5 +1,5 @@
-/* Reads a file from the disk with O_DIRECT, leaving the page cache unchanged. The scrub needs this, because a cached page says
- * nothing about what is on the disk.
+/* Reads a file from the disk with O_DIRECT, leaving the page cache unchanged. The scrub, which checks stored records for damage,
+ * needs this, because a cached page says nothing about what is on the disk.
  *
  * The reader falls back to buffered reads if the file system has no direct I/O. An unreadable page does not fail a read, but is
  * reported as *lost*. Internal to the engine. Calls block; one thread at a time. */
@@ -19,15 +19,15 @@
 /* The caller sets the fields before "private". */
 struct direct_reader {
     int fd;                        /* -1 before direct_reader_open() */
-    const struct volume_gen *gen;  /* if it is a .dat */
+    const struct volume_gen *gen;  /* the open volume's files, if this file is its .dat; otherwise NULL */
     uint64_t end;                  /* nothing past this offset is read */
     /* Receives the number of bytes that are about to be read, may sleep, and cancels the read by returning an error. */
     int (*pace)(void *arg, uint64_t bytes);
     void *arg;
 
     /* private */
-    bool direct;
-    uint8_t *window;
+    bool direct; /* the file is open with O_DIRECT */
+    uint8_t *window; /* a buffer with the file's bytes [window_pos, window_end) */
     uint64_t window_pos, window_end;
     bool lost[DIRECT_READER_WINDOW_BYTES / MEMORY_PAGE_BYTES_MIN];
     uint32_t failed_reads;

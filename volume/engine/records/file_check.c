@@ -1,7 +1,8 @@
 /* Checks the files of an open volume for changes by other processes (file_check.h).
  *
  * A .dat is intact if its path still leads to the inode that was opened, it is at least as long as its data, and it begins with the
- * right version byte. Otherwise the volume goes offline, and a later review brings it back if the file has been restored. */
+ * right version byte. Otherwise the volume goes offline, and the periodic volume_file_review() brings it back if the file has been
+ * restored. */
 #include "volume/engine/records/file_check.h"
 
 #include <inttypes.h>
@@ -87,8 +88,8 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     return mark_replaced(v);
 }
 
-/* Checks the .dat for the periodic review. A file that the file cache has closed is not opened without cause, and the cache itself
- * checks its name. */
+/* Checks the .dat for the periodic review. If the cache of open files has closed the .dat, its path is not checked here, because
+ * that cache does so. Its first byte is then read only if the volume is offline, to avoid reopening the file. */
 static int review_dat(struct volume *v, const struct volume_gen *g)
 {
     uint64_t end = atomic_load_explicit(&g->end, memory_order_acquire);

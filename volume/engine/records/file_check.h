@@ -1,8 +1,8 @@
 /* Detects that another process has truncated, replaced or write-protected the files of an open volume. Internal to the engine.
  *
  * The engine keeps its files open, so a write would succeed even after the .dat has lost its name, and the acknowledged data would
- * be gone at the next start. The writer therefore checks the file before each batch and after each flush, and maintenance reviews
- * it periodically. */
+ * be gone at the next start. The writer thread therefore checks the file before each batch of appends and after each flush, and
+ * maintenance reviews it periodically. */
 #ifndef DFS_VOLUME_ENGINE_RECORDS_FILE_CHECK_H
 #define DFS_VOLUME_ENGINE_RECORDS_FILE_CHECK_H
 
@@ -15,7 +15,7 @@
 int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end);
 /* Like volume_file_check(), for the open file only, ignoring its path. The check for overwriting is made only if `front` is set. */
 int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_t end, bool front);
-/* Checks the volume's files for maintenance. This also checks their permissions, and clears VOLUME_OFFLINE and VOLUME_PROTECTED
+/* Makes the periodic check of the volume's files. It also checks their permissions, and clears VOLUME_OFFLINE and VOLUME_PROTECTED
  * when their cause is gone. Not on a loop. */
 void volume_file_review(struct volume *v);
 

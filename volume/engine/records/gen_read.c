@@ -11,7 +11,8 @@
 
 /* A flag next to the count in volume->read_errors: the last error came from a cached read. */
 #define ERROR_OF_MEMORY 0x80000000u
-/* The cache of block sums may use this fraction (1/n) of -poolMB. By default it then covers about 50 GB of records. */
+/* The cached checksums of the blocks of large records may use this fraction (1/n) of the memory budget -poolMB. By default they
+ * then cover about 50 GB of records. */
 #define SUMS_POOL_DIVISOR 8u
 
 /* ---- consecutive errors ---- */
@@ -62,8 +63,9 @@ void volume_gen_read_good(const struct volume_gen *g, bool cached)
 
 void volume_gen_keep_sums(struct volume_gen *g, uint64_t pos, struct block_sums *sums)
 {
-    /* The sums of journals are not kept. A journal's reader must learn of damage from the status of the response, so the whole
-     * record is verified first, and the reader verifies its ranges itself. */
+    /* Cached block sums let later reads skip the check of the whole record, so they are not kept for journals. A journal's reader
+     * must learn of damage from the status of the response, which needs that check first. When it reads a range, it verifies the
+     * range itself. */
     if (!collection_holds_journals(volume_role(g->volume)))
         file_sums_put(&g->sums, pos, sums, g->volume->shared->options.pool_bytes / SUMS_POOL_DIVISOR);
 }

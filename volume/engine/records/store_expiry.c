@@ -43,8 +43,8 @@ bool volume_outlived(const struct volume_info *v, uint64_t size_limit_bytes, uin
 
 /* ---- known expiry times ---- */
 
-/* Returns the time at which both the blob's TTL and the volume's have expired. Returns 0 if the record has no time, so that it
- * lives as long as the others. */
+/* Returns the time at which both the blob's TTL and the volume's have expired. Returns 0 if the record has no time of writing; such
+ * a record does not extend the volume's life. */
 static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl of_volume)
 {
     uint64_t born_s = version == NEEDLE_V3 ? n->append_at_ns / NS_PER_S : 0, minutes = ttl_minutes(of_volume);
@@ -58,7 +58,9 @@ static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl 
 
 void expiry_note_put(struct volume *v, uint8_t version, const struct needle *n)
 {
-    if (needle_expiry_is_doubtful(n)) /* the scan judges it, once its entry and the queued ones are written */
+    /* Its date may be damaged, so leave it to the scan, which must then cover its index entry and those that are not written
+     * yet. */
+    if (needle_expiry_is_doubtful(n))
         expiry_begin(v, v->idx_bytes + (v->idx_pending_count + 1) * idx_row_bytes(v->offset_width));
     else if (!ttl_is_none(v->sb.ttl))
         atomic_raise_u64(&v->alive_until_s, end_of_life(version, n, v->sb.ttl));
@@ -77,7 +79,7 @@ void expiry_moved(struct volume *v, uint64_t idx_bytes)
 
 /* ---- scanning the index ---- */
 
-/* One call's share of the scan: the files that it reads. */
+/* The volume and the open files that one call of expiry_look() scans. */
 struct look {
     struct volume *v;
     struct volume_gen *gen;
@@ -96,8 +98,8 @@ static bool may_be_live(const struct look *l, const struct idx_row *row)
 }
 
 /* Scans up to SCAN_ENTRIES index entries that end at *left, raises alive_until_s by their records, and lowers *left. A corrupt
- * record is ignored, because no GET can read it. An I/O error stops the scan, so the volume is kept. So does a live record with a
- * doubtful date, until a later round finds it repaired or deleted. */
+ * record is ignored, because no GET can read it. An I/O error stops the scan, so the volume is kept. A live record whose date may
+ * be damaged also stops it, until a later scan finds that record repaired or deleted. */
 static int scan_entries(struct look *l, uint64_t *left)
 {
     uint8_t raw[SCAN_ENTRIES * IDX_ROW_BYTES_MAX];
@@ -125,7 +127,7 @@ static int scan_entries(struct look *l, uint64_t *left)
     return rc;
 }
 
-/* Returns whether the open .idx is that of l->gen. A vacuum swaps the .idx and the generation in two steps. */
+/* Returns whether the open .idx belongs to the .dat in l->gen. A vacuum replaces the two in separate steps. */
 static bool belong_together(const struct look *l)
 {
     return !atomic_load(&l->v->swapping) && volume_gen_peek(l->v) == l->gen;

@@ -1,4 +1,5 @@
-/* Decides when a whole volume with a TTL has expired. The volume is then no longer announced, and is deleted a little later.
+/* Decides when a whole volume with a TTL has expired. The volume is then no longer reported to the master, and is deleted a little
+ * later.
  *
  * Only the times in the records count: the mtime of the .dat may be that of an unpacked archive, or of the last start. The writer
  * tracks the expiry of each blob that it stores (expiry_note_put()). For blobs that existed when the volume was opened, maintenance
@@ -23,7 +24,8 @@ bool volume_outlived(const struct volume_info *v, uint64_t size_limit_bytes, uin
 void expiry_note_put(struct volume *v, uint8_t version, const struct needle *n);
 /* Declares the expiry of the entries in the first idx_bytes of the .idx unknown. Loader or writer thread. */
 void expiry_begin(struct volume *v, uint64_t idx_bytes);
-/* Like expiry_begin(), for a rewritten .idx of the same blobs: a scan that has finished is not repeated. */
+/* Restarts an unfinished scan after the .idx was rewritten with the same blobs, and now has idx_bytes. A finished scan is not
+ * repeated. */
 void expiry_moved(struct volume *v, uint64_t idx_bytes);
 /* Continues the scan, if it can change the result, until clock_mono_ms() reaches until_ms. One maintenance thread at a time. */
 void expiry_look(struct volume *v, uint64_t now_s, uint64_t until_ms);

@@ -1,4 +1,5 @@
-/* Reads single stubs from the .dat of an erasure-coded volume, and the superblock that says where they are (stub_table.h). */
+/* Reads single stubs from the .dat of an erasure-coded volume, and the superblock that says where they are (stub_table.h). A *stub*
+ * is a short stand-in for a record whose bytes are in shards. */
 #include "volume/engine/records/stub_table.h"
 
 #include "needle/err.h"
@@ -36,8 +37,8 @@ int volume_gen_read_stub(const struct volume_gen *g, const struct idx_row *row, 
     return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }
 
-/* Reads and decodes the superblock. The length of a coded superblock is always read, so that one with a damaged version byte is not
- * taken for a plain one. */
+/* Reads and decodes the superblock. It always reads as many bytes as the longer superblock of a coded volume has, so that one with
+ * a damaged version byte is not taken for that of an ordinary volume. */
 int superblock_read(int fd, struct superblock *out)
 {
     uint8_t head[SUPERBLOCK_CODED_BYTES];

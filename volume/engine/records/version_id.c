@@ -13,7 +13,7 @@
 #include "volume/engine/records/stub_table.h"
 
 #define WINDOW_BYTES (64u << 10)
-/* A record that ends this close to the previous one is likely to be followed by more. */
+/* If a record ends at most this far after the previous one, more small records are likely to follow, so a window is read. */
 #define NEAR_BYTES (8u << 10)
 /* The least that the disk reads, which is what a short read adds to read_bytes. */
 #define PAGE_BYTES 4096u
@@ -44,8 +44,8 @@ static int read_at(struct version_reader *r, void *out, size_t n, uint64_t pos)
     return r->salvages ? volume_gen_salvage(r->gen, out, n, pos) : volume_gen_read(r->gen, out, n, pos);
 }
 
-/* Reads the version from a stub. A stub that fails its CRC counts as unreadable: it is reported to the scrub, and gives DFS_EIO
- * unless the reader salvages. */
+/* Reads the version from a stub, which stands in for an erasure-coded record. A stub that fails its CRC counts as unreadable: it is
+ * reported to the scrub, and gives DFS_EIO unless r->salvages is set. */
 static int read_stub_version(struct version_reader *r, const struct idx_row *row, struct version_id *out)
 {
     uint8_t raw[STUB_BYTES];

@@ -19,8 +19,8 @@ struct version_id {
     uint32_t cookie, size, checksum;
 };
 
-/* Returns what the version contributes to a digest with that inherited_ns. An earlier record was written by SeaweedFS, whose
- * replicas differ slightly in time and may differ in Size, so its hash rounds the time and omits the Size. */
+/* Returns the hash that the version adds to a replica's digest. A record from before inherited_ns was written by SeaweedFS, whose
+ * replicas differ slightly in time and may differ in the record's size. Its hash therefore rounds the time and omits the size. */
 static inline uint64_t version_hash(const struct version_id *id, uint64_t inherited_ns)
 {
     bool inherited = id->time_ns < inherited_ns;
@@ -39,8 +39,8 @@ static inline struct version_id version_id_of(uint8_t version, const struct need
 /* Reads the header and trailer of records, and coalesces reads of small adjacent ones. Initialize it to zero, and set gen. */
 struct version_reader {
     const struct volume_gen *gen;
-    uint64_t read_bytes; /* so far */
-    bool salvages;       /* read with volume_gen_salvage() */
+    uint64_t read_bytes; /* the bytes read from the disk so far */
+    bool salvages;       /* an unreadable page gives filler bytes instead of an error: volume_gen_salvage() */
 
     /* private */
     uint8_t *window;

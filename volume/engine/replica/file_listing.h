@@ -21,7 +21,7 @@ struct file_listing {
     size_t keys_max;             /* keys sorted per scan of the .idx, at least 1; each takes up to 32 bytes of memory */
     uint64_t next_key;           /* all smaller keys have been visited */
 
-    bool is_complete;
+    bool is_complete; /* all keys have been visited */
     uint64_t disk_bytes; /* an estimate of what the last step has read from the .dat */
 
     /* private */

@@ -1,7 +1,9 @@
-/* The state of one scrub pass over one volume, shared by scrub_pass.c and the files named below. Internal to the engine.
+/* The state of one scrub pass, which checks one volume for damage and repairs it from its other replicas, the *peers*. It is shared
+ * by scrub_pass.c and the files named below. Internal to the engine.
  *
  * A pass works on a snapshot: the index entries up to its start, and the digest that the writer had for them. The digest is a sum
- * of hashes of the live records, kept in buckets of keys (store_replica.h). The pass has these steps:
+ * of hashes of the live records, kept in buckets of keys (store_replica.h). The writer keeps similar sums of the records' metadata,
+ * the *meta sums*. The pass has these steps:
  *   1. It verifies the index, and finds the live entries (scrub_index.c).
  *   2. It reads each record from the disk (scrub_inspect.c). One that fails a check becomes a *suspect*.
  *   3. It asks the peers for their records of each live suspect, and chooses among these *candidates* (scrub_choose.c). The right
@@ -25,7 +27,7 @@
 /* What the inspection of one record has found. */
 enum record_state {
     RECORD_INTACT, /* as far as the record alone shows */
-    RECORD_BAD_SUM, /* its field sum differs, and no peer shows that this is junk; only if live */
+    RECORD_BAD_SUM, /* live; the checksum of its metadata differs, and no peer shows that this is harmless */
     RECORD_BAD_DATA,
     RECORD_BAD_FRAME, /* its header does not match its index entry, or its lengths contradict each other */
     RECORD_BAD_STUB,
@@ -39,13 +41,13 @@ struct inspection {
     enum record_state state;
     struct version_id id; /* key and size come from the index entry */
     uint64_t hash;        /* of id */
-    uint32_t data_crc;    /* of RECORD_BAD_DATA */
-    uint32_t data_bytes;  /* of RECORD_INTACT */
+    uint32_t data_crc;    /* the CRC of the data as it was read; set for RECORD_BAD_DATA */
+    uint32_t data_bytes;  /* the length of the data; set for RECORD_INTACT */
     uint16_t meta_sum;
-    bool header_agrees;
-    bool is_doubted;                 /* of RECORD_INTACT: read/doubts.h */
-    bool has_doubted_flags;          /* likewise: doubts_flags() */
-    uint32_t stored_sum, fields_crc; /* as in struct needle, if it decodes */
+    bool header_agrees; /* the record's header has the key and the size of its index entry */
+    bool is_doubted;                 /* RECORD_INTACT, but its metadata may have changed (read/doubts.h) */
+    bool has_doubted_flags;          /* RECORD_INTACT, but its gzip or manifest flag may have changed */
+    uint32_t stored_sum, fields_crc; /* the stored and the computed checksum of its metadata, if the record decodes */
 };
 
 /* A candidate replacement is a peer's record, possibly with these fields taken from the local one. */
@@ -65,7 +67,7 @@ struct suspect {
     bool meta_covered;     /* the writer's metadata sums cover it */
     bool peer_unreachable; /* a peer has not responded */
     uint8_t candidate_count, chosen;
-    struct candidate candidates[SCRUB_CANDIDATES_MAX]; /* for a live record; the last one keeps it */
+    struct candidate candidates[SCRUB_CANDIDATES_MAX]; /* for a live record; the last one is to keep the local record */
     uint32_t next;                                     /* next live suspect of its bucket, counted from 1; 0 = none */
 };
 
@@ -73,14 +75,15 @@ struct suspect {
 struct scrub_bucket {
     uint64_t kept;                     /* the writer's digest of the bucket */
     uint64_t found;                    /* the sum over the live records that are not suspect */
-    uint32_t suspects;                 /* the first suspect, numbered like `next` */
+    uint32_t suspects;                 /* its first live suspect in scrub_run.suspects, counted from 1; 0 = none */
     bool adds_up;                      /* with the chosen candidates, the hashes add up to `kept` */
     bool disputed;                     /* a peer has a different record */
     bool peer_unreachable;             /* a peer has not responded */
-    uint16_t meta_sums, gap_meta_sums; /* the sums over all records except the live suspects */
+    /* Meta sums without the live suspects: of the records that the writer's sums cover, and of the other records. */
+    uint16_t meta_sums, gap_meta_sums;
     bool meta_adds_up;
     bool meta_unread;   /* the metadata of a dead record is unreadable */
-    bool meta_accepted; /* the files override the writer's sum */
+    bool meta_accepted; /* the meta sum found in the files replaces the writer's */
 };
 
 struct scrub_run {
@@ -91,17 +94,17 @@ struct scrub_run {
     struct superblock sb;
     uint64_t entry_count, newest_ns, inherited_ns;
     uint8_t *live;            /* one bit per index entry */
-    struct epoch_slot *epoch; /* online only during a map lookup */
+    struct epoch_slot *epoch; /* keeps the map's memory from being freed; online (active) only during a lookup */
     bool index_intact;
     bool contiguous; /* each record begins where the previous one ends, so no two overlap */
-    bool summed;
+    bool summed; /* the writer's digest is known */
     struct meta_sums meta_sums; /* as the writer has kept them */
     struct scrub_bucket buckets[DIGEST_BUCKETS];
     struct suspect *suspects;
     uint32_t suspect_count, suspect_cap;
     bool overflows; /* there are more than SCRUB_SUSPECTS_MAX */
     uint64_t intact_count;
-    uint32_t failed_fetches; /* consecutive */
+    uint32_t failed_fetches; /* how many fetches from the peers have failed in a row */
     struct version_builder *versions; /* may be NULL */
 };
 
@@ -134,8 +137,8 @@ static inline bool suspect_is_repairable(const struct suspect *d)
 /* Opens the files, verifies the index, and finds the live entries. r must be zeroed except for pass and volume. */
 int scrub_index_open(struct scrub_run *r);
 void scrub_index_close(struct scrub_run *r); /* also after a failure */
-/* Calls fn for each entry in the pass's part that has an offset. d is zeroed except for `live` and `meta_covered`. A nonzero
- * result of fn stops the iteration and is returned. */
+/* Calls fn for each index entry that has an offset and is in the buckets that the pass covers. d is zeroed except for `live` and
+ * `meta_covered`. A nonzero result of fn stops the iteration and is returned. */
 typedef int scrub_entry_fn(struct scrub_run *r, const struct idx_row *row, struct suspect *d);
 int scrub_each_entry(struct scrub_run *r, scrub_entry_fn *fn);
 
@@ -165,9 +168,10 @@ bool scrub_time_is_possible(const struct scrub_run *r, uint64_t time_ns);
 int scrub_add_suspect(struct scrub_run *r, const struct suspect *d);
 
 /* ---- scrub_choose.c ---- */
-/* Queries the peers about a live record that is doubted (read/doubts.h). The record is confirmed if a peer has it with another
- * padding, and no peer differs. It becomes RECORD_BAD_SUM if a peer has the original, or if all have responded and none can tell.
- * While a peer is unreachable, it otherwise stays doubted. Fails only if the pass is cancelled. */
+/* Queries the peers about a live record that is *doubted*: its data is intact, but the checksum of its metadata, which is stored in
+ * its padding, differs (read/doubts.h). The doubt ends if a peer has the record with another padding, and no peer differs. The
+ * record becomes RECORD_BAD_SUM if a peer has the original, or if all have responded and none can tell. If neither holds and a peer
+ * is unreachable, it stays doubted. Fails only if the pass is cancelled. */
 int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d);
 /* Queries the peers, and chooses a candidate for each live suspect. */
 int scrub_choose(struct scrub_run *r);
@@ -180,7 +184,7 @@ int scrub_fetch_chosen(struct scrub_run *r, const struct suspect *d, uint8_t **r
 [[nodiscard]] int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n);
 /* Writes the superblock that the volume was opened with to `out`, and returns its length. */
 size_t scrub_encode_superblock(const struct scrub_run *r, uint8_t out[SUPERBLOCK_CODED_BYTES]);
-/* Rewrites the framing of a dead record or a tombstone, so that a scan skips it correctly. Its data is kept. */
+/* Rewrites the header and the lengths of a dead record or a tombstone, so that a scan skips it correctly. Its data is kept. */
 [[nodiscard]] int scrub_reframe(struct scrub_run *r, const struct inspection *seen);
 
 #endif

@@ -5,11 +5,12 @@
 
 #include "volume/engine/store_directories.h"
 
-/* Returns what store_dirs_open() would, and leaves nothing open.  Blocks. */
+/* Returns the error that opening these directories with store_dirs_open() would give, or 0, and leaves nothing open.  Blocks. */
 int store_dirs_check(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id, char why[DIR_WHY_MAX]);
 
-/* Like disk_location_open() for a directory that exists, but creates no file.  The result's `read_only` says whether creating one
- * would fail.  The result serves only for checks, and must be passed to store_dir_discard().  Internal to the engine.  Blocks. */
+/* Opens an existing data directory like disk_location_open(), but creates no file in it.  The result's `read_only` says whether
+ * creating one would fail.  The result serves only for checks, and must be passed to store_dir_discard().  Internal to the engine.
+ * Blocks. */
 int disk_location_preview(struct store *store, const struct dir_spec *spec, struct disk_location **out, char why[DIR_WHY_MAX]);
 
 #endif

@@ -5,9 +5,10 @@
 
 #include "volume/engine/core/volume.h"
 
-/* Writes the recently dead versions that are in no segment yet to a segment. Vacuum calls it after copying the live needles.
- * pace() receives the number of bytes, and cancels by returning an error. Lack of space is not an error. A dead stub whose
- * shards are offline gives DFS_EUNAVAILABLE, or with tolerates_outage counts as a loss. */
+/* Copies the recently deleted or overwritten versions that the trash lacks into a new file there, a *segment*. Vacuum calls it
+ * after copying the live needles. pace() receives the number of bytes, and cancels by returning an error. Lack of space is not an
+ * error. If such a version is erasure-coded and its shards are offline, the result is DFS_EUNAVAILABLE; with tolerates_outage, the
+ * version is counted as lost instead. */
 [[nodiscard]] int trash_take_dead(struct volume *v, bool tolerates_outage, int (*pace)(void *arg, uint64_t bytes), void *arg);
 /* Moves the .dat of a closed volume into the trash and hard-links its other files. The caller removes the rest. Logs a failure. */
 void trash_take_volume(struct volume *v);

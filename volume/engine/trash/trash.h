@@ -1,7 +1,8 @@
 /* The trash keeps what was deleted, overwritten or dropped within -undoDays. This is the server's interface to it.
  *
- * A dead version stays in its .dat until a vacuum, which first copies it to a segment (segment.h) in the trash directory
- * (trash_dir.h). Nothing about it is kept in memory. Volume versions 1 and 2 store no times, so they have no past versions.
+ * A *dead version* is a deleted or overwritten record. It stays in its .dat until a vacuum, which first copies it to a segment
+ * (segment.h) in the trash directory (trash_dir.h). Nothing about it is kept in memory. Volumes of formats 1 and 2 store no times,
+ * so the trash keeps no dead versions of them.
  *
  * Calls block, and may return the errors of store_replica.h. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_TRASH_H
@@ -26,7 +27,7 @@ int trash_each(struct store *s, const struct trash_query *q, file_version_fn *fn
 /* Removes from a sorted list the versions that this replica already has or does not need. */
 [[nodiscard]] int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list *list);
 
-/* n bytes, starting at `offset`, of the concatenated records of dead versions. The bytes are not verified. */
+/* A *span* is n bytes, starting at `offset`, of the concatenated records of dead versions. The bytes are not verified. */
 struct trash_span {
     const struct file_version *versions;
     size_t count;
@@ -49,7 +50,7 @@ void trash_count_loss(struct store *s, uint32_t volume_id);
 struct trash_volume {
     uint32_t id;
     char collection[COLLECTION_NAME_MAX + 1];
-    uint64_t dropped_ns;               /* 0 = only segments or shards of it exist */
+    uint64_t dropped_ns;               /* when the volume was removed; 0 = the trash has only segments or shards of it */
     uint64_t newest_ns, digest, files; /* of a dropped volume, if its checkpoint has them */
 };
 /* Calls fn for each volume in the trash, possibly more than once. A nonzero result of fn stops the iteration and is returned. */
@@ -57,9 +58,9 @@ int trash_each_volume(struct store *s, int (*fn)(void *arg, const struct trash_v
 /* Moves a dropped volume's files back, ready for store_mount(). DFS_ENOTFOUND, DFS_EEXIST, or DFS_EUNAVAILABLE if its
  * directory is not in service. */
 [[nodiscard]] int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
-/* Overwrites the versions that match the keys and cookies of a sorted list in all segments; NULL removes the segments. Always
- * removes the volume's dropped replicas and retired shards. DFS_EEXIST: done, but a directory has a second .dat with this id, or
- * SeaweedFS's shards. */
+/* Erases versions for good: overwrites those that match the keys and cookies of the sorted list `files` in all segments, or removes
+ * the segments if it is NULL. It always removes the volume's dropped replicas and retired shards. DFS_EEXIST: the purge was done,
+ * but data may remain, because a directory has a second .dat with this id, or SeaweedFS's shards. */
 int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *files);
 
 #endif

@@ -9,9 +9,9 @@
 
 /* Returns the free bytes that copying needs while the volume is served. */
 uint64_t deferred_copy_room(void);
-/* Returns the bytes that a vacuum may take for a while, if the volume's directory has that `space`. This is half of the room above
- * the reserve, so that writes go on, or deferred_copy_room() if that is more. It never exceeds half of all free space, which is the
- * result if writes are rejected anyway. Any thread. */
+/* Returns the bytes that a vacuum may take for a while, given the `space` of the volume's directory. This is half of the free space
+ * above the directory's reserve, so that writes go on, but at least deferred_copy_room(). It never exceeds half of all free space.
+ * If the directory rejects writes anyway, the result is that half. Any thread. */
 uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_space *space);
 /* Copies the bytes [from, to) of the new file from the old one, without flushing them. DFS_ENOMEM, or the error of a file call. */
 [[nodiscard]] int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to);
@@ -22,7 +22,7 @@ uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_spa
 
 /* Returns whether the file at that path is a .dat that has DEFERRED_FLAG, and so still has a hole. */
 bool deferred_copy_is_pending(const char *path);
-/* Removes B.cpo and B.cpm, unless B.dat needs them. Errors of disk_unlink(). */
+/* Removes the old file (base.cpo) and the map of the hole (base.cpm), unless the .dat still needs them. Errors of disk_unlink(). */
 int deferred_copy_remove_leftovers(const char *base);
 
 #endif
