@@ -1,7 +1,10 @@
 /* Serves an assign: the request with which a client gets a file id, and the volume server to upload that file to.
  *
  * A file id consists of a volume id, a key and a random cookie.  The volume comes from a *layout*, which is the list of all volumes
- * that have the same collection, replication, TTL and disk type.  Creating volumes for a layout is called *growth*.
+ * that have the same collection, replication, TTL and disk type.  Creating volumes for a layout is called *growth*.  The
+ * *sequencer* hands out the keys.  The *primary* of a write is the server that the client sends it to, and which forwards it to the
+ * other replicas.  A *gateway* is a daemon that stores the data of S3, file systems or virtual disks in volumes.  It may spread one
+ * stream of writes over several volumes, a *stripe*, and can ask the master for a *plan* of that stripe.
  *
  *   1. assign_layout() finds the layout from the request's parameters and the collection's policy.
  *   2. attempt() checks the quota, and takes the keys from the sequencer.
@@ -47,9 +50,9 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
-#define ONE_PRIMARY_MS 15000u /* see names_one_primary() */
+#define ONE_PRIMARY_MS 15000u /* how long all masters name the same primary after connections were lost */
 #define HEAVY_ID_BYTES 4096u /* a gateway that announces this many bytes for each id counts as a heavy writer */
-#define FRESH_SURVEY_NODES_MAX 32u /* in a larger cluster, a plan uses the last periodic survey */
+#define FRESH_SURVEY_NODES_MAX 32u /* up to this many servers, awaits_more_disks() surveys the disks anew */
 
 /* Records the HTTP status and the reason of a failed assign, and returns rc. */
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
@@ -71,8 +74,9 @@ static int refuse_to_serve(struct assign *a)
     return refuse(a, DFS_ESTALE, 503, "this master is no longer the leader");
 }
 
-/* Whether the assign may cause growth only in a layout that has a writable volume.  That limits the uploads without an id or a
- * token.  A cluster that never had a volume is exempt, so that the first upload to a new cluster succeeds. */
+/* Returns whether the assign may create volumes only in a layout that already has a writable one.  The rule applies to uploads that
+ * come without a file id or a token, so that they cannot create new layouts.  A cluster that never had a volume is exempt, so that
+ * the first upload to a new cluster succeeds. */
 static bool needs_writable(const struct assign *a)
 {
     return a->needs_writable && sequencer_max_volume_id(a->assigner->sequencer) != 0;
@@ -84,8 +88,8 @@ static int refuse_without_writable(struct assign *a)
                   "no writable volume matches, and an upload without an id or a token creates none: get an id from /dir/assign");
 }
 
-/* Validates the collection's name, and copies it to `text`.  A new collection needs a plain or a derived name.  An existing one may
- * have any name, because it may come from SeaweedFS. */
+/* Validates the collection's name, and copies it to `text`.  A new collection needs a plain name (letters, digits, '_', '-' and
+ * '.'), or a derived one of the form BASE@NAME.  An existing collection may have any name, because it may come from SeaweedFS. */
 static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1])
 {
     int rc = collection_name_text(a->collection, text);
@@ -149,7 +153,7 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         ttl = policy->ttl;
     if (policy_sets(policy, POLICY_DISK) && cluster_is_restored(raft_cluster_fsm(assigner->raft)) &&
         !disk_types_find(&assigner->topology->disk_types, disk, &disk_type))
-        disk = BYTES_NONE; /* only the original cluster had that type */
+        disk = BYTES_NONE; /* use the default: this cluster was restored from a backup, and lacks the policy's disk type */
     if (disk.n == 0)
         disk_type = default_disk_type(a, collection, rp, ttl);
     else if (role == COLLECTION_JOURNAL_LOG && bytes_eq(disk, BYTES_LIT(DISK_TYPE_JOURNAL_NAME)))
@@ -163,7 +167,8 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         disk_type = cold_assign_type(assigner, policy, *out, &a->filter);
         rc = volume_layout_get(assigner->topology, bytes_str(collection), rp, ttl, disk_type, out);
     }
-    if (rc == 0 && disk.n != 0 && disk_type != DISK_TYPE_JOURNAL) /* its volumes may be repaired onto other types */
+    /* Note that a client has named this disk type, so that repair keeps the layout's volumes on disks of that type. */
+    if (rc == 0 && disk.n != 0 && disk_type != DISK_TYPE_JOURNAL)
         (*out)->type_requested = true;
     if (rc == 0 && !policy_sets(policy, POLICY_REPLICATION) &&
         replica_placement_to_byte(rp) != replica_placement_to_byte(assigner->self->default_placement))
@@ -250,8 +255,8 @@ static void update_layout(struct assign *a)
     a->rounds = 0;
 }
 
-/* Repeats a waiting assign, and calls done() unless it must wait on.  Its keys are replaced if a volume server has meanwhile
- * reported a key that is as high, because they may then be in use. */
+/* Repeats a waiting assign, and calls its done() unless it must wait longer.  The assign takes new keys if a volume server has
+ * meanwhile reported a key at least as high as its first one, because its keys may then be in use. */
 static void try_again(struct assign *a)
 {
     int rc;
@@ -289,9 +294,10 @@ static void on_keys(struct sequencer_waiter *w, int rc)
 
 /* ---- one attempt ---- */
 
-/* Whether growth should wait because the layout may have volumes that no server has reported yet.  A volume created now would be
- * surplus.  Only a server that can have such volumes is waited for, and only for MASTER_LOADING_MS; then the others create one.
- * Growth also waits while the default replication is about to change. */
+/* Returns whether growth should wait because the layout may have volumes that no server has reported yet.  A volume created now
+ * would be surplus.  Growth waits for a server that is still opening volumes which may be of this collection, but only for
+ * MASTER_LOADING_MS after that server came up.  It also waits while the master has just started, and while the default replication
+ * is about to change. */
 static bool volumes_may_come(const struct assigner *assigner, const struct volume_layout *l)
 {
     uint64_t now_ms = loop_now_ms(assigner->loop);
@@ -365,7 +371,8 @@ static int wait_for_keys(struct assign *a)
     return wait_for(a, ASSIGN_NEEDS_KEYS);
 }
 
-/* Updates the layout's survey of the disks (spread.h) and, under demand, the number of writable volumes that it should have. */
+/* Surveys the disks again, which weighs them by their room for the layout's writes (spread.h).  With is_in_demand, this also
+ * updates the number of writable volumes that the layout should have. */
 static void survey(struct assign *a, bool is_in_demand, uint64_t now_ms)
 {
     struct volume_layout *l = a->layout;
@@ -373,11 +380,12 @@ static void survey(struct assign *a, bool is_in_demand, uint64_t now_ms)
     spread_survey(l, now_ms);
     if (is_in_demand)
         l->spread = volume_growth_spread(a->assigner->grower, l);
-    l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->assigner->topology->node_count; /* a survey walks all servers */
+    l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->assigner->topology->node_count; /* larger clusters survey less often */
 }
 
-/* Whether the assign stands for a heavy load of writes.  Gateways take hundreds of ids at once however little they write, so their
- * layouts always seem busy, and the size that they announce decides instead. */
+/* Returns whether the assign stands for a heavy load of writes.  A request for a stripe's plan always does.  In a user's
+ * collection, the load is heavy if the layout is busy.  A gateway takes hundreds of ids at once however little it writes, so its
+ * layout always seems busy.  For a gateway, the bytes that it announces for each id decide instead. */
 static bool is_heavy(const struct assign *a, uint64_t now_ms)
 {
     if (a->wants_plan)
@@ -409,7 +417,8 @@ static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement
     return (is_due && spread_wants_volume(a->assigner->grower, l, load, where)) || has_too_few;
 }
 
-/* Whether the ids should not belong to a volume on a slow server, because the client takes several and will use them for long. */
+/* Returns whether the assign should avoid volumes on slow servers.  It should if it takes several ids, because the client will then
+ * write to that volume for a long time. */
 static bool must_avoid_slow_server(const struct assign *a)
 {
     return a->count > 1 && a->assigner->topology->nodes_slow > 0;
@@ -444,7 +453,8 @@ static void grow_ahead(struct assign *a)
     if (volume_growth_active(a->layout) || !volume_growth_hopeful(a->layout, &a->filter, now_ms) ||
         (a->layout->growth_tried_ms != 0 && now_ms < a->layout->growth_tried_ms + ASSIGN_AHEAD_MS))
         return;
-    if (volume_layout_crowded(a->layout, &a->filter)) /* it may have to look at many */
+    /* Call volume_layout_need() only if all writable volumes will soon be full, because it may examine many volumes. */
+    if (volume_layout_crowded(a->layout, &a->filter))
         need = volume_layout_need(a->layout, &a->filter);
     else if (!wants_more_disks(a, now_ms, &r.filter) || !volume_growth_hopeful(a->layout, &r.filter, now_ms))
         return;
@@ -505,8 +515,8 @@ static struct data_node *find_node(struct topology *t, struct bytes name)
     return found;
 }
 
-/* Returns a volume with room on the server that the client prefers, or NULL to let the usual rules choose.  A preference, unlike a
- * filter, does not influence growth: where volumes are created stays the master's decision. */
+/* Returns a volume with room on the server that the client prefers, or NULL to let attempt() choose among all servers.  Unlike a
+ * filter, a preference does not influence growth: where volumes are created stays the master's decision. */
 static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
 {
     const struct data_node *n = find_node(a->assigner->topology, a->preferred_node);
@@ -560,8 +570,9 @@ static bool awaits_near_volume(struct assign *a, const struct placement_filter *
     return hold_back(a, near, volume_layout_reaches(l, near) ? volume_layout_need(l, near) : LAYOUT_NEEDS_SOON);
 }
 
-/* Whether a gateway's assign should get a volume on a full disk, and write to that disk's reserve.  A new volume on a disk with
- * space is better, so this holds only if growth was tried or is impossible. */
+/* Returns whether the assign should get a volume on a full disk.  Such a disk keeps some free space, its *reserve*, which a gateway
+ * may ask to use for a journal or a file system.  A new volume on a disk with space is better, so the result is true only if growth
+ * was tried or is impossible. */
 static bool needs_reserve(struct assign *a)
 {
     struct volume_layout *l = a->layout;
@@ -570,7 +581,8 @@ static bool needs_reserve(struct assign *a)
            (a->rounds > 0 || !volume_growth_can_place(a->assigner->grower, l->placement, l->disk_type, &a->filter));
 }
 
-/* Keeps the targets that match the filter, or all if none does.  Returns their number. */
+/* Narrows `targets`, the indexes of the replicas that could be the primary, to those whose servers match the filter.  Keeps all if
+ * none matches.  Returns the new number of targets. */
 static uint32_t keep_matching(const struct assign *a, const struct placement_filter *f, uint32_t *targets, uint32_t count)
 {
     uint32_t matching = 0;
@@ -581,7 +593,7 @@ static uint32_t keep_matching(const struct assign *a, const struct placement_fil
     return matching > 0 ? matching : count;
 }
 
-/* Keeps the targets whose servers are not slow, or all if there are none.  Returns their number. */
+/* Narrows `targets` to the replicas whose servers are not slow.  Keeps all if every server is slow.  Returns the new number. */
 static uint32_t keep_quick(const struct assign *a, uint32_t *targets, uint32_t count)
 {
     uint32_t quick = 0;
@@ -609,7 +621,8 @@ uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MA
     return keep_quick(a, out, count);
 }
 
-/* Keeps the targets that have not been the primary in this round.  If all have, begins a new round.  Returns their number. */
+/* Narrows `targets` to the replicas whose servers have not yet been the primary in the current round, in which each server is the
+ * primary once.  If all have been, a new round begins and all are kept.  Returns the new number of targets. */
 static uint32_t keep_due(const struct assign *a, uint32_t *targets, uint32_t count)
 {
     uint32_t due = 0;
@@ -624,9 +637,10 @@ static uint32_t keep_due(const struct assign *a, uint32_t *targets, uint32_t cou
     return count;
 }
 
-/* Whether all masters should name the same replica of a volume, because the network recently dropped all connections.  Each server
- * to which a client keeps a connection then costs it a timeout.  With one server, a client that retries already has a new
- * connection.  This lasts for as long as a few timeouts take. */
+/* Returns whether all masters should name the same replica of a volume as the primary.  They do for a short time after the network
+ * has dropped all connections, as a restarted firewall does.  A client then waits for one timeout at each server to which it has a
+ * dead connection.  If it is always sent to the same server, its retry already uses a new connection.  ONE_PRIMARY_MS covers a few
+ * such timeouts. */
 static bool names_one_primary(const struct assign *a)
 {
     uint64_t lost_ms = ack_watch_wide_loss_ms();
@@ -644,8 +658,8 @@ static uint32_t first_by_url(const struct assign *a, const uint32_t *targets, ui
     return first;
 }
 
-/* Picks the next primary among the targets.  The servers take turns, because a primary sends each byte to all its peers.  Each
- * round has a random order, or periodic clients would always get the same server. */
+/* Picks the next primary among the targets.  The role rotates among the servers, because a primary has the extra work of sending
+ * each byte to all other replicas.  Each round has a random order, or periodic clients would always get the same server. */
 static uint32_t next_primary(const struct assign *a, uint32_t *targets, uint32_t count)
 {
     uint32_t picked = targets[rand_below(keep_due(a, targets, count))];
@@ -654,8 +668,9 @@ static uint32_t next_primary(const struct assign *a, uint32_t *targets, uint32_t
     return picked;
 }
 
-/* Returns the target that is already the primary in this turn of small writes (write_turn.h), or else picks one.  Small writes that
- * have the same primary share their messages and flushes. */
+/* Picks the primary for a small write.  A busy layout divides time into short *turns*, and a volume keeps one primary for a whole
+ * turn, so that its small writes share messages and flushes (write_turn.h).  Returns the target that is the primary in the current
+ * turn, and chooses one if there is none yet. */
 static uint32_t primary_of_turn(const struct assign *a, uint32_t *targets, uint32_t count)
 {
     const struct replica *replicas = a->volume->replicas;
@@ -740,7 +755,7 @@ static int attempt(struct assign *a)
         if (a->volume == NULL)
             return wait_for_growth(a);
         rc = plans_admit_id(&assigner->grower->plans, a->volume);
-    } while (rc == DFS_EBUSY); /* that volume is being rolled back, and is no longer writable */
+    } while (rc == DFS_EBUSY); /* the creation of that volume is being undone, so it is no longer writable: pick another */
     if (rc != 0)
         return refuse(a, rc, 503, "%s", dfs_err_text(rc));
     grow_ahead(a);
@@ -757,7 +772,7 @@ int assign_start(struct assign *a)
     struct assigner *assigner = a->assigner;
     int rc;
 
-    CHECK(loop_is_current(assigner->loop) || assigner->self->draining); /* the loop has ended when the last are refused */
+    CHECK(loop_is_current(assigner->loop) || assigner->self->draining); /* the last assigns are refused after the loop ends */
     rc = assign_layout(a, &a->layout);
     assigner->self->counts[COUNT_ASSIGN]++;
     if (rc == 0)
@@ -765,7 +780,8 @@ int assign_start(struct assign *a)
     a->keyed = false;
     a->rounds = a->held_rounds = 0;
     a->begin_ms = loop_now_ms(assigner->loop) + a->rest_ms;
-    /* The error lists racks and servers, which only the masters' own clients may learn. */
+    /* Check the places that the filter names.  The error lists racks and servers, so the check is skipped for an upload without an
+     * id or a token, whose sender must not learn those names. */
     if (rc == 0 && !needs_writable(a) && !placement_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
         rc = check_locations(a);
     if (rc == 0 && assigner->waiting_count >= ASSIGN_WAITING_MAX)
@@ -775,7 +791,7 @@ int assign_start(struct assign *a)
     if (rc == DFS_EAGAIN) {
         a->until_ms = a->begin_ms + ASSIGN_WAIT_MS;
         link_waiting(a);
-    } else if (rc != 0 && !bytes_eq(a->disk, bytes_str(DISK_TYPE_JOURNAL_NAME))) { /* a journal then uses the data directories */
+    } else if (rc != 0 && !bytes_eq(a->disk, bytes_str(DISK_TYPE_JOURNAL_NAME))) { /* a journal has a fallback: data directories */
         assigner->self->counts[COUNT_ASSIGN_REFUSED]++;
     }
     return rc;

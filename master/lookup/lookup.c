@@ -1,7 +1,8 @@
 /* Serves a lookup: the request with which a client learns which volume servers have a volume.
  *
- * lookup_volume() responds from the topology, which is the master's record in memory of what the servers' heartbeats have reported.
- * If no server offers the volume, the holders of SeaweedFS's erasure-coded shards are tried next.
+ * lookup_volume() responds from the topology, which is the master's record in memory of what the volume servers have said in their
+ * periodic reports, the *heartbeats*.  If no server offers the volume, the holders of SeaweedFS's erasure-coded shards are tried
+ * next.
  *
  * Most of the file deals with a volume that nobody offers.  A client takes "not found" as proof that its file is gone, so that
  * result needs certainty.  why_not_served() distinguishes three cases:
@@ -10,8 +11,9 @@
  *   DFS_EUNAVAILABLE  The Raft log has the volume's replica set, or an offline directory may hold the volume.
  *   DFS_ENOTFOUND     The volume never existed, was deleted, has expired, or belongs to another collection.
  *
- * Followers get heartbeats too, and serve the lookups of volumes whose replicas they all know.  lookup_handled_by() sends the other
- * lookups to the leader.  Everything runs on the master's loop, without locks or I/O waits. */
+ * The masters that are not the leader, the *followers*, get heartbeats too, and serve the lookups of volumes whose replicas they
+ * all know.  lookup_handled_by() sends the other lookups to the leader.  Everything runs on the master's loop, without locks or I/O
+ * waits. */
 #include "master/lookup/lookup.h"
 
 #include "master/base/registration_queue.h"
@@ -26,7 +28,7 @@
 #include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
 
-#define LOAD_REQUESTS_PER_S 500u /* the most hints that request_volume() sends to one server */
+#define LOAD_REQUESTS_PER_S 500u /* the most hints per second that request_volume() sends to one server */
 
 struct bytes lookup_volume_part(struct bytes text)
 {
@@ -70,7 +72,8 @@ bool lookup_lacks_directory(const struct lookups *lookups)
 
     if (unseen_volumes_next_location(lookups, NULL) != NULL || unseen_volumes_count_unknown(lookups) > 0)
         return true;
-    /* Volume ids were assigned, but no directory is known: the ids come from the state file, which names none. */
+    /* A directory also counts as missing if volume ids were assigned, but no directory is known and no server is up.  The highest
+     * id then comes from the master's state file, which does not name directories. */
     return fsm->may_lack_sets && sequencer_max_volume_id(lookups->sequencer) > 0 && fsm->location_count == 0 &&
            lookups->topology->nodes_up == 0;
 }
@@ -141,7 +144,8 @@ static int find_holders(struct lookups *lookups, uint32_t volume_id, struct byte
     return out->count > 0 ? 0 : rc;
 }
 
-/* Tells the servers that are still opening their volumes that a client waits for this one.  The hint may be dropped. */
+/* Tells the servers that are still opening their volumes that a client waits for this volume, so that they open it first.  The
+ * message is only a hint, and is dropped if a server has had too many in this second. */
 static void request_volume(struct lookups *lookups, uint32_t volume_id)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;

@@ -1,5 +1,8 @@
 /* Tells clients which servers have a volume, and decides whether this master knows enough to say that none has.  Lookups are served
- * from memory, on the master's loop. */
+ * from memory, on the master's loop.
+ *
+ * The masters elect a *leader*, and the others are *followers*.  They share the Raft log, which records the *replica set* of a
+ * volume: the replicas that count as its *members*.  A member is *in sync* if it has every acknowledged write. */
 #ifndef DFS_MASTER_LOOKUP_LOOKUP_H
 #define DFS_MASTER_LOOKUP_LOOKUP_H
 
@@ -9,7 +12,7 @@
 #include "master/topology/topology.h"
 #include "net/auth/tokens.h"
 
-/* The owner sets the first group of fields, and zeroes the rest. */
+/* The state for serving lookups.  Its creator sets the fields up to warm_up_since_ms, and zeroes the rest. */
 struct lookups {
     struct loop *loop;
     struct master_node *self;
@@ -20,13 +23,13 @@ struct lookups {
     struct locations *locations;
     const struct registration_queue *registration_queue;
     struct controller *controller;
-    /* Whether the planner has counted all volumes, and found none unavailable. */
+    /* Returns whether the leader has examined all volumes, and found none unavailable. */
     bool (*are_all_available)(void *arg);
     void *arg;
-    uint64_t warm_up_since_ms; /* the start of the master; membership.h may begin the wait for the servers again */
+    uint64_t warm_up_since_ms; /* when the master began to wait for servers to register: at its start, or again later */
 
-    uint32_t servers_before; /* up when the master last ran */
-    uint64_t fewer_since_ms; /* since when fewer servers are up than the state says; 0 = not */
+    uint32_t servers_before; /* how many volume servers were up when the master last ran */
+    uint64_t fewer_since_ms; /* since when fewer servers are up than the master's saved state says; 0 = none is missing */
     struct unseen_volumes unseen;
 };
 
@@ -36,11 +39,11 @@ struct bytes lookup_volume_part(struct bytes text);
 
 #define LOOKUP_SERVERS_MAX 32u
 
-/* The servers that clients are told of, valid for the current step of the loop. */
+/* The result of a lookup.  Its pointers are valid only until the caller returns to the event loop. */
 struct lookup_servers {
     uint32_t count;
     const struct data_node *v[LOOKUP_SERVERS_MAX];
-    const struct topo_volume *volume; /* v[i] has its replica i; NULL: the servers hold SeaweedFS's shards */
+    const struct topo_volume *volume; /* v[i] is the server of its replica i; NULL if the servers hold SeaweedFS's shards instead */
 };
 
 /* Finds the servers of a volume.  `text` is a volume id, or a whole file id in any of the spellings above.
@@ -54,12 +57,14 @@ struct lookup_servers {
 int lookup_volume(struct lookups *lookups, struct bytes text, struct bytes collection, uint32_t *volume_id,
                   struct lookup_servers *out);
 
-/* Calls token_issue() for a client of this master.  A client gets no token for the volumes of gateways, such as those of journals,
- * and the result is then 0.  Gateways and tools sign their own tokens. */
+/* Writes a signed token for the access in `grant` to `out`, and returns the result of token_issue().  Returns 0 and no token if the
+ * volume is not in a user's collection, but holds the data of S3, file systems or journals.  The daemons and tools that use such
+ * volumes sign their own tokens. */
 size_t lookup_issue_token(struct topology *t, const struct token_grant *grant, char out[JWT_TEXT_MAX]);
 
-/* Returns which master should serve a lookup of that text.  The result is BY_ANY on the leader, and for a volume of which this
- * master knows all replicas.  For a request with several ids, the greatest value counts. */
+/* Returns which master should serve a lookup of the id in `text`.  The result is BY_ANY, which means this master, if it is the
+ * leader or knows all replicas of the volume.  Otherwise the leader should be asked.  For a request with several ids, the caller
+ * takes the greatest of the results. */
 enum handled_by lookup_handled_by(struct lookups *lookups, struct bytes text);
 /* Returns the message for DFS_EAGAIN: LOOKUP_STARTING, or why the leader could not be asked.  The text is static, or in `out`. */
 const char *lookup_why_unsure(const struct lookups *lookups, char out[RELAY_WHY_MAX]);
@@ -73,7 +78,8 @@ bool lookup_starting(const struct lookups *lookups);
 bool lookup_may_miss(const struct lookups *lookups);
 /* Whether a data directory with unknown volumes is offline or missing (master/lookup/unseen_volumes.h).  Only for the leader. */
 bool lookup_lacks_directory(const struct lookups *lookups);
-/* Whether a volume that has no replica set, and that no server lists, may be in such a directory, or is reported as broken. */
+/* Returns whether a volume may exist although it has no replica set and no server lists it.  It may if a server reports a broken
+ * replica of it, or if its id has been assigned and lookup_lacks_directory() is true. */
 bool lookup_may_exist_without_set(const struct lookups *lookups, uint32_t volume_id);
 
 /* Whether the cluster has assigned this id, and has since deleted the volume or given it up.  Only for the leader. */

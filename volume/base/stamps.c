@@ -4,9 +4,9 @@
  * if a peer's clock is ahead.  This is a hybrid logical clock in two atomics.  `last_ns` is the latest timestamp that was issued or
  * seen.  `base_ns` plus 15/16 of the monotonic clock is a time that keeps advancing while it is ahead of the wall clock.
  *
- * Repair closes a *watermark* on a replica, which then rejects all writes up to that time.  A large write could be overtaken by a
- * watermark in every round, so it registers a *hold*, and repair stays below stamps_oldest().  Only the list of holds needs the
- * lock. */
+ * To compare replicas, repair chooses a time, the *watermark*, and each replica then rejects all writes with timestamps up to it.
+ * A large write takes so long that a new watermark could reject every attempt.  Such a write therefore registers its timestamp in a
+ * *hold*, and repair keeps its watermarks below stamps_oldest().  Only the list of holds needs the lock. */
 #include "volume/base/stamps.h"
 
 #include "needle/bytes.h"
@@ -52,7 +52,8 @@ uint64_t stamps_next(struct stamps *s)
 {
     uint64_t now_ns = clock_wall_ns();
 
-    /* The wall clock was years ahead, and has been corrected.  No peer has accepted those timestamps. */
+    /* Reset the clock if its last timestamp is over a year ahead of the wall clock.  The wall clock was then wrong, and has been
+     * corrected.  The reset is safe because no other server accepts timestamps that far ahead. */
     if (atomic_load_explicit(&s->last_ns, memory_order_relaxed) > now_ns + AHEAD_MAX_NS + CLOCK_TOLERANCE_NS) {
         atomic_store(&s->base_ns, 0);
         atomic_store(&s->last_ns, 0);

@@ -1,7 +1,8 @@
-/* The clock that gives versions their timestamps, and the list of large writes that are in flight with one. Any thread.
+/* The clock that gives each version of a file its timestamp, and the list of large writes that are in flight with one. Any thread.
  *
- * The clock follows the wall clock, but never falls behind a timestamp that it has issued or seen. From there it runs 1/16 slow
- * until the wall clock catches up, because watermarks must keep advancing when a peer's clock is an hour ahead. */
+ * The clock follows the wall clock, but never falls behind a timestamp that it has issued or seen. While it is ahead, it runs 1/16
+ * slow until the wall clock catches up. It does not stand still, because watermarks must keep advancing even if another server's
+ * clock is an hour ahead. A *watermark* is a time as of which replicas are compared, and up to which they reject further writes. */
 #ifndef DFS_VOLUME_BASE_STAMPS_H
 #define DFS_VOLUME_BASE_STAMPS_H
 
@@ -11,10 +12,10 @@
 
 /* Later timestamps are invalid: SeaweedFS reads them as signed, and no write could follow them. */
 #define STAMP_MAX_NS ((uint64_t)INT64_MAX / 2)
-/* A smaller write is simply retried if a watermark overtakes it. */
+/* stamps_hold() registers only writes larger than this. A smaller write is simply retried if a watermark rejects it. */
 #define STAMP_HOLD_BYTES (64u << 10)
 
-/* Embedded in its write, zeroed before use. */
+/* The entry of one large write in the list of writes in flight. The write embeds it, and zeroes it before use. */
 struct stamp_hold {
     struct stamp_hold *next, **link;
     uint32_t volume_id;
@@ -38,11 +39,12 @@ uint64_t stamps_next(struct stamps *s);
 /* Advances the clock to a timestamp of a peer or a record, if that is credible. */
 void stamps_seen(struct stamps *s, uint64_t ns);
 
-/* Registers an incoming or outgoing write of that size until stamps_let_go(), which also accepts an unregistered write. */
+/* stamps_hold() adds a write of `bytes` that is being received or sent to the list, so that watermarks stay below its timestamp.
+ * stamps_let_go() removes the write, and does nothing if it is not in the list. */
 void stamps_hold(struct stamps *s, struct stamp_hold *h, uint32_t volume_id, uint64_t stamp_ns, uint64_t bytes);
 void stamps_let_go(struct stamps *s, struct stamp_hold *h);
-/* Returns the volume's earliest registered timestamp, or UINT64_MAX. A watermark from there on would reject that write at every
- * attempt. */
+/* Returns the earliest timestamp of the volume's writes in the list, or UINT64_MAX if it has none. A watermark must stay below the
+ * result, or it would reject that write at every attempt. */
 uint64_t stamps_oldest(struct stamps *s, uint32_t volume_id);
 
 #endif

@@ -10,7 +10,7 @@
 struct cluster_mark {
     char id[UUID_BYTES + 1]; /* the cluster's id; "" = the directory belongs to none yet */
     uint32_t volume_id;      /* highest volume id that the master had assigned */
-    uint64_t term;           /* highest term seen from a leader; 0 = none */
+    uint64_t term;           /* highest Raft election term seen from a leading master; 0 = none */
     uint32_t directories;    /* how many data directories the cluster had; 0 = not known */
 };
 

@@ -6,19 +6,19 @@
 #include "needle/injected.h"
 
 enum injected_bug_kind {
-    BUG_NO_GENERATION_CHECK,     /* a replica accepts writes of older generations */
-    BUG_NO_SPOOL,                /* a backfilling replica does not receive writes */
-    BUG_RETURNED_REPLICA_SERVES, /* a replica that returns serves requests at once */
-    BUG_VACUUM_DROPS_TOMBSTONES, /* including those after the agreed watermark, without recording it */
-    BUG_ROLLBACKS_FORGOTTEN,     /* a write left incomplete by a dead primary is never repaired */
-    BUG_DIGEST_BLIND,            /* an overwrite does not subtract the old version from the digest */
-    BUG_TOO_FEW_REPLICAS,        /* the primary requires one replica, whatever -minReplicas says */
-    BUG_SILENT_PEER_COUNTS,      /* the primary counts a peer that did not respond as having stored the write */
-    BUG_MOVE_DROPS_LAST_WRITES,  /* a local move switches without its last round, and without comparing the two sides */
-    BUG_STUBS_OLD_VERSION,       /* a conversion takes the catalog's stub for any version of a key, and ignores the digest */
-    BUG_NO_VERIFICATION,         /* the verifier accepts a shard set without reading it */
+    BUG_NO_GENERATION_CHECK,     /* a replica accepts writes that were sent before the last change of its replica set */
+    BUG_NO_SPOOL,                /* a replica that is being filled from another one does not receive new writes */
+    BUG_RETURNED_REPLICA_SERVES, /* a replica that was offline serves requests before it has caught up */
+    BUG_VACUUM_DROPS_TOMBSTONES, /* vacuum drops records of deletes that other replicas may lack, and does not note that */
+    BUG_ROLLBACKS_FORGOTTEN,     /* a write is never repaired if the server that forwarded it died halfway */
+    BUG_DIGEST_BLIND,            /* an overwrite leaves the old version in the digest by which replicas are compared */
+    BUG_TOO_FEW_REPLICAS,        /* the server that forwards a write requires one replica, whatever -minReplicas says */
+    BUG_SILENT_PEER_COUNTS,      /* a replica that did not respond counts as having stored the write */
+    BUG_MOVE_DROPS_LAST_WRITES,  /* a move between directories skips the last writes, and does not compare the two copies */
+    BUG_STUBS_OLD_VERSION,       /* erasure coding points a key to the shards even if they hold another version, unchecked */
+    BUG_NO_VERIFICATION,         /* new erasure-coded shards are accepted as verified without being read */
     BUG_PUBLISHES_EARLY,         /* readers see a write before it is flushed */
-    BUG_STUCK_AFTER_CHANGE, /* a primary rejects all writes once its set has changed, and does not report that */
+    BUG_STUCK_AFTER_CHANGE, /* a server silently rejects all clients' writes once the replica set has changed */
     BUG_SERVES_LEFT_CLIENTS, /* a request keeps its place at a busy disk after its client has left */
 };
 

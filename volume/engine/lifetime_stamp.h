@@ -1,20 +1,22 @@
 /* Gives the lower limit for the timestamp of a record whose lifetime must not end early.
  *
- * A blob's TTL and its undo period both run from the timestamp of a record.  While the clocks of the cluster disagree, that
- * timestamp must therefore reach the latest time that may be right, and not just the cluster time, which is the best estimate
- * (net/clock/CLOCKS.md).  Any thread. */
+ * A blob's TTL, and the period in which its delete can be undone, both run from the timestamp of a record.  The *cluster time* is
+ * the best estimate of the present (net/clock/CLOCKS.md).  While the clocks of the cluster disagree, the true time may be later,
+ * and a lifetime that began at the cluster time would end early.  The timestamp must then reach the latest time that may be right.
+ * Any thread. */
 #ifndef DFS_VOLUME_ENGINE_LIFETIME_STAMP_H
 #define DFS_VOLUME_ENGINE_LIFETIME_STAMP_H
 
 #include "net/clock/possible_times.h"
 
-/* How far such a timestamp may be ahead of the cluster time.  This leaves a margin to the limits of stamp_is_credible() and
- * append_time_is_plausible(). */
+/* How far such a timestamp may be ahead of the cluster time.  Servers treat a timestamp that is over a year ahead as corrupt, so
+ * this limit stays a day below that. */
 #define LIFETIME_STAMP_AHEAD_MAX_NS (364 * NS_PER_S * 86400)
 /* The error text for a write with a TTL while lifetime_stamp_is_valid() is false. */
 #define LIFETIME_STAMP_INVALID      "the clock has jumped ahead by a year or more: a TTL cannot begin until that is trusted"
 
-/* Returns the latest possible time if that is after the cluster time and is a valid timestamp, and otherwise 0. */
+/* Returns the least timestamp that such a record must have, which is the latest time that may be right.  Returns 0 if that time is
+ * the cluster time, or is too far ahead to be a valid timestamp. */
 static inline uint64_t lifetime_stamp_ns(void)
 {
     struct possible_times t = clock_possible_times();

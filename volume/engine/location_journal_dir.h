@@ -1,4 +1,5 @@
-/* Checks the journal directory (-journalDir), the optional directory that holds the logs of journals beside the data directories.
+/* Checks the journal directory (-journalDir), an optional directory on an SSD beside the data directories.  It holds the latest
+ * writes of *journals*, the logs in which virtual disks and the metadata of S3 and file systems are stored.
  *
  * A server starts without that directory if it is unusable.  These calls keep the server from waiting for a disk that hangs, and
  * from using the empty mount point of a disk that is not mounted.  They also report what else was wrong with the directory when it
@@ -25,8 +26,8 @@ bool journal_dir_probe_hangs(const char *path);
  * the server starts. */
 void store_note_hanging_journal_dir(struct store *s, const char *path);
 
-/* Checks that the disk of the journal directory `path` is mounted.  DFS_ENOTFOUND: it is not.  DFS_ECORRUPT: that is unknown,
- * because the record of its mount point is damaged.  Both set `why`.  Blocks. */
+/* Checks that the disk of the journal directory `path` is mounted.  Returns DFS_ENOTFOUND if it is not, or DFS_ECORRUPT if that is
+ * unknown because the record of its mount point is damaged.  Both set `why`.  Blocks. */
 int store_check_journal_mount(struct store *s, const char *path, char why[DIR_WHY_MAX]);
 /* If the slot has a journal directory, records its mount point for the next start.  A failure is logged.  Blocks. */
 void store_save_journal_mount(struct store *s, uint32_t index);

@@ -2,7 +2,7 @@
  *
  * A buffered write can always block, so none is done on an event loop.  One thread appends for all volumes of the directory, which
  * gives batches, group commit and an order that everyone agrees on.  The queue has no limit of its own.  It is bounded by what its
- * callers have admitted: staged bodies (stage.h) and connections.
+ * callers have admitted: the connections, and the request bodies that are held in memory or temporary files (stage.h).
  *
  * A *batch* is a group of writes to one volume, which passes through these steps:
  *   1. The writer checks the writes that wait in volume->appends, and gives each record its offset.  From here until its writes are
@@ -32,7 +32,7 @@ struct append_queue;
 struct disk_location;
 struct volume;
 
-/* Starts the writer thread, which takes its work from loc->inbox.  DFS_ENOMEM, DFS_ENOTHREAD. */
+/* Starts the writer thread, which takes its work from loc->inbox.  Returns 0, DFS_ENOMEM or DFS_ENOTHREAD. */
 int append_queue_new(struct disk_location *loc, struct append_queue **out);
 /* Completes the queued writes, each as its durability mode requires, then ends the thread and closes the inbox.  The volumes stay
  * open. */
@@ -42,7 +42,8 @@ void append_queue_free(struct append_queue *q);
 /* Holds the volume: its writes and commands wait until append_queue_unhold().  Call it from a command for that volume, so that no
  * batch is in flight.  Writer thread. */
 void append_queue_hold(struct volume *v);
-/* Lets a held volume go on.  Call it from a command with `at_once` set, because any other would itself wait. */
+/* Lets the writes and commands of a held volume run again.  Call it from a command that has `at_once` set, which skips the volume's
+ * queue.  Any other command for the volume would itself be held. */
 void append_queue_unhold(struct volume *v);
 
 #endif

@@ -2,7 +2,8 @@
  *
  * A batch is a group of writes to one volume whose offsets are assigned already (append_queue.h). This file treats it as one stream
  * of bytes: the head, the staged body and the trailer of each record in order. The writer calls append_batch_write() repeatedly.
- * Each call writes for one *turn* of a megabyte or two, so that a large batch does not hold up the other volumes.
+ * Each call writes for one *turn* of a megabyte or two, so that a large batch does not hold up the other volumes. A body is
+ * *staged* in memory or in a temporary file while it arrives.
  *
  * The first turn checks the file, and chooses the batch's route. Most batches go through the page cache. One that consists mostly
  * of large records may bypass the cache, and then has three parts:
@@ -132,9 +133,10 @@ static int write_call(struct append_batch *b, uint64_t end)
     return rc;
 }
 
-/* Writes one turn of the batch through the page cache, no further than `end`, and reports the dirty bytes to writeback. With
- * `paced` durability a flush window may close after any turn. The turn is then extended to the end of the current record, so that
- * the flush does not cover only a part of it: see promise() in append_batch.c. */
+/* Writes one turn of the batch through the page cache, no further than `end`, and reports the dirty bytes to cache/writeback.h. In
+ * the durability mode `paced`, writes are acknowledged before their flush, and a background flush may begin after any turn. The
+ * turn is then extended to the end of the current record, because a crash would lose all of a record that was flushed only in part.
+ * A record over APPEND_WHOLE_MAX is instead flushed before it is acknowledged. */
 static int write_cached(struct append_batch *b, uint64_t end)
 {
     uint64_t turn_end = min_u64(end, b->written_pos + APPEND_TURN_BYTES);
@@ -160,7 +162,8 @@ static bool is_mostly_large(const struct append_batch *b)
     return b->large_bytes > (b->end_pos - b->start_pos) / 2;
 }
 
-/* Returns the kind of record whose credit in the write cache (cache/write_cache.h) pays for the batch. */
+/* Returns the kind of the batch's large records. Each kind has its own allowance of bytes that may go through the page cache, its
+ * *credit* (cache/write_cache.h). */
 static enum write_cache_kind cache_kind(const struct append_batch *b)
 {
     enum collection_role role = volume_role(b->volume);
@@ -172,7 +175,8 @@ static enum write_cache_kind cache_kind(const struct append_batch *b)
     return role == COLLECTION_S3 ? CACHE_S3 : CACHE_FS;
 }
 
-/* Decides whether the batch bypasses the page cache. With -writeCache auto, asking the write cache also spends its credit. */
+/* Decides whether the batch bypasses the page cache. With -writeCache auto, the decision also spends the credit of `kind`, so call
+ * this only once for a batch. */
 static bool goes_direct(const struct append_batch *b, enum write_cache_kind kind)
 {
     struct store_shared *s = b->volume->shared;
@@ -181,7 +185,7 @@ static bool goes_direct(const struct append_batch *b, enum write_cache_kind kind
         return false;
     if (s->options.write_cache == WRITE_CACHE_OFF)
         return true;
-    /* A write that is acknowledged before its flush must not wait for the disk. */
+    /* Use the cache for a batch that is acknowledged before its flush, because a direct write would make it wait for the disk. */
     if (!b->sync)
         return false;
     return volume_avoids_page_cache(b->volume) ||
@@ -196,9 +200,10 @@ void append_batch_end_run(struct append_batch *b)
     b->route = APPEND_REST;
 }
 
-/* Ends a run that has no piece in flight, and returns its result. An I/O error counts as a failed flush, as it would in write-back
- * from the cache. If only direct I/O has failed, and not the disk or its space, this rewinds the batch and returns 0, so that all
- * of it is written again through the cache. */
+/* Ends a run whose direct writes have all completed, and returns its result. DFS_EIO also marks the volume as having had a failed
+ * flush, as that error would if the bytes had gone through the cache. DFS_ENOSPC is only returned. Any other error means that
+ * direct I/O itself does not work. The function then rewinds the batch and returns 0, so that all of it is written again through
+ * the cache. */
 static int settle_run(struct append_batch *b)
 {
     int rc = b->run.rc;
@@ -215,8 +220,8 @@ static int settle_run(struct append_batch *b)
     return 0;
 }
 
-/* Takes the next step of a direct batch: writes the bytes in front of the run, submits one piece, or ends the run. Sets *waits if
- * the batch cannot go on until a piece completes. */
+/* Takes the next step of a direct batch: writes the bytes in front of the run, submits the next piece of the run (up to 1 MiB), or
+ * ends the run. Sets *waits if the batch cannot go on until a piece completes. */
 static int write_direct(struct append_batch *b, bool *waits)
 {
     struct direct_run *run = &b->run;
@@ -251,7 +256,7 @@ static int begin_writing(struct append_batch *b)
         return DFS_EUNAVAILABLE;
     if ((atomic_load_explicit(&b->volume->no_write, memory_order_relaxed) & VOLUME_PROTECTED) != 0)
         return DFS_EREADONLY;
-    /* If the file cache has closed the .dat, reopen it now, while a failure leaves nothing to roll back. */
+    /* The file cache closes files when descriptors are short. Reopen the .dat now, while a failure leaves nothing to undo. */
     rc = file_cache_reopen(b->gen->fd);
     if (rc == 0)
         rc = volume_index_reserve(b->volume, b->count_ahead + b->count);
@@ -267,7 +272,7 @@ static int begin_writing(struct append_batch *b)
     b->route = APPEND_CACHED;
     if (goes_direct(b, kind) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
         b->route = APPEND_DIRECT;
-        b->sync |= b->paced; /* a piece may end in the middle of a record: see write_cached() */
+        b->sync |= b->paced; /* a direct write may end within a record, so do not rely on a background flush */
     }
     return 0;
 }
@@ -299,7 +304,7 @@ static int write_turn(struct append_batch *b, bool *waits)
  * for a direct write. */
 bool append_batch_write(struct append_batch *b)
 {
-    /* The disk keeps writing between the turns of a run, so that time counts too. */
+    /* The time that the batch took to write includes the gaps between the turns of a run, because the disk keeps writing then. */
     uint64_t began_ns = b->route == APPEND_DIRECT ? b->turn_end_ns : clock_mono_ns();
     bool waits = false;
 

@@ -1,4 +1,5 @@
-/* Splits runs of whole blocks into pieces, and writes them with O_DIRECT on a thread pool (direct.h).
+/* Writes ranges of whole blocks of a volume's data file with O_DIRECT on a thread pool (direct.h). Such a range is a *run*, and is
+ * split into *pieces* of one write each.
  *
  * A data directory has a fixed set of pieces, each with a buffer of 1 MiB. The writer thread fills a free piece, and submits it to
  * the pool. The pool's thread writes it, and posts it back to the writer as a command. So only the writer changes the lists and the
@@ -20,7 +21,7 @@
 #define PIECES_MAX 8u
 #define PIECE_BYTES ((size_t)1 << 20)
 #define HUGE_PAGE_BYTES ((size_t)2 << 20)
-/* Pieces use at most this fraction (1/n) of -dirtyMB and of -poolMB. */
+/* The buffers of the pieces take at most this fraction (1/n) of the option -dirtyMB, and of the directory's share of -poolMB. */
 #define PIECES_PART 4u
 
 struct direct_piece {
@@ -125,10 +126,10 @@ bool direct_begin(struct direct *d, struct direct_run *run, struct volume_gen *g
                     PIECES_MAX * PIECES_PART);
         d->unsupported = true;
     }
-    /* An in-place vacuum writes through the cache until it has finished. */
+    /* Refuse if direct I/O is unsupported or paused, or if an in-place vacuum is still filling this file through the cache. */
     if (d->unsupported || atomic_load(&g->volume->appends.direct_pauses) > 0 || deferred_is_unfinished(g->deferred))
         return false;
-    if (file_cache_is_handle(g->fd)) /* there is no descriptor to spare, and the file cache must see every write */
+    if (file_cache_is_handle(g->fd)) /* a handle means that descriptors are short, and the file cache must see every write */
         return false;
     if (d->block_bytes == 0)
         rc = disk_direct_block(g->fd, &d->block_bytes);
@@ -184,9 +185,9 @@ static void on_piece_back(struct writer_cmd *cmd)
     d->on_landed(run);
 }
 
-/* Extends the file to the end of the run, because ext4 and XFS serialize writes that extend a file. A failure to extend it
- * therefore costs only speed. The dirty tail of the file is written back first, because XFS would otherwise wait for it while
- * holding a lock that sendfile() needs on the loops. */
+/* Extends the file to the end of the run, so that the pieces can be written in parallel: ext4 and XFS serialize writes that extend
+ * a file. A failure to extend it costs only speed, and is ignored. The dirty tail of the file is written back first. Otherwise XFS
+ * would wait for that tail while it holds a lock that sendfile() needs, which would block the event loops. */
 static int grow_file(const struct direct_run *run)
 {
     int rc = disk_writeback_wait(run->fd, run->start_pos - 1, 1);

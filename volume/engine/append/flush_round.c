@@ -1,5 +1,7 @@
-/* Decides when flush rounds end.  On a disk whose flushes seek, written batches wait for the end of a round, and are then flushed
- * together; flush_round.h has the rules.  A *writer* here is a client that sends its next write once the last one is answered.
+/* Decides when the batches of writes in a data directory are flushed.  On a disk whose flushes seek, written batches wait, and are
+ * then flushed together.  That wait is a *round*, and the batches are its *members*.  There are two *kinds* of round, for small and
+ * for large writes; flush_round.h has the rules.  A *writer* here is a client that sends its next write once the last one is
+ * answered.
  *
  * A round has no state of its own: it consists of the batches of its kind that wait for a flush.  round_of() sums them up whenever
  * the question arises, and round_end_ns() applies the rules to that sum. */
@@ -9,13 +11,14 @@
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/read/volume_read.h"
 
-/* A round waits for the next writer for this fraction (1/n) of the time of a flush, which is all that it loses if none comes. */
+/* A round waits for the next writer for a *pause*: this fraction (1/n) of the time of a flush, and at most PAUSE_MAX_NS.  If no
+ * writer comes, only that time is lost. */
 #define PAUSE_PART       4u
 #define PAUSE_MAX_NS     (10 * NS_PER_MS)
 /* The disk is assumed to write 250 MB/s, as a small array does. */
 #define DISK_NS_PER_BYTE 4u
-/* How long the writers of a flush are expected back.  Replicas end their flushes at different times, so a writer may need much
- * longer than a pause to return.  After this time, however, a write has nothing to do with those before it. */
+/* How long after a flush the writers that it answered are expected to send their next writes.  Replicas end their flushes at
+ * different times, so a writer may need much longer than a pause.  A write that comes even later is taken to be unrelated. */
 #define EXPECTED_FOR_NS  NS_PER_S
 
 /* How long a written batch may wait.  A small write is promised a delay of at most 10 ms, which includes waking the writer thread.
@@ -79,8 +82,8 @@ bool flush_round_pauses(const struct flush_rounds *r, const struct append_batch 
     return b->round.kind == ROUND_LARGE && only_large_writes_wait(b->volume);
 }
 
-/* Returns the member's deadline if further_bytes are written behind it.  What is written behind a small write makes its flush
- * longer, so that counts as part of its wait. */
+/* Returns the time by which the member's flush must begin if further_bytes are written behind it.  Those bytes make the flush
+ * longer, so the deadline of a small write becomes earlier by the time that they take. */
 static uint64_t deadline_with(const struct round_member *m, uint64_t further_bytes)
 {
     uint64_t longer_ns = m->kind == ROUND_SMALL ? further_bytes * DISK_NS_PER_BYTE : 0;
@@ -157,8 +160,9 @@ static bool is_in_the_way(const struct append_batch *b)
     return last == APPEND_WRITTEN && a->head != NULL && !a->listed;
 }
 
-/* Returns whether b will soon bring further writes into the round.  A batch that is being flushed does so if its flush began
- * together with one that has ended, because its writers are about to return too. */
+/* Returns whether the round should stay open because b will soon bring further writes into it.  That holds if b is still being
+ * written and needs a flush, or if more writes are queued behind b.  It also holds if b's flush began together with one that has
+ * just ended, because b's writers are then about to send their next writes. */
 static bool makes_round_grow(const struct append_batch *b, const struct round_writers *writers)
 {
     if (b->state == APPEND_WRITING)
@@ -181,7 +185,7 @@ static bool joins(const struct append_batch *b, enum round_kind kind)
 struct round {
     uint32_t writes;
     uint64_t bytes;
-    uint64_t queued_ns; /* of the first write that has a writer */
+    uint64_t queued_ns; /* when the earliest write from a client was queued */
     uint64_t began_ns, wrote_ns, deadline_ns;
     bool grows; /* further writes are about to join */
 };

@@ -1,4 +1,5 @@
-/* Decides when the batches of a data directory are flushed, if its disk is one whose flushes seek (volume_flushes_seek()).
+/* Decides when the batches of a data directory are flushed, if a flush makes its disk seek (volume_flushes_seek()).  A *batch* is a
+ * group of writes that are appended to one volume together.
  *
  * On such a disk a flush takes as long as writing some megabytes, so all writes in flight should share one.  That does not happen
  * by itself.  Of the clients that one flush has answered, the first to return would get a flush of its own, and the others would
@@ -40,20 +41,21 @@ enum round_kind {
     ROUND_KINDS,
 };
 
-/* A batch's part in the rounds; initially zero.  Either all batches of a volume are members, or none. */
+/* The state of a batch that takes part in rounds, a *member*; initially zero.  Either all batches of a volume are members, or
+ * none. */
 struct round_member {
     bool is_member;
     enum round_kind kind;
-    bool pauses_writes;          /* its flush is one of those that end a large round */
+    bool pauses_writes;          /* large writes pause while this batch is flushed, because its flush ends a large round */
     uint64_t began_ns, wrote_ns; /* when its first and its last part were written */
     uint64_t deadline_ns;        /* when its flush begins at the latest; 0 = it takes no further writes */
     uint64_t flush_ns;           /* when its flush began */
     struct append_batch *next;
 };
 
-/* The writers of one kind that the last flushes answered. */
+/* The writers of small or of large writes that the last flushes answered, and whose next writes a round waits for. */
 struct round_writers {
-    uint32_t expected;              /* those that have not returned yet */
+    uint32_t expected;              /* how many of those writers have not sent their next write yet */
     uint64_t flush_ns, answered_ns; /* when the last flush began and ended */
 };
 
@@ -71,14 +73,15 @@ void flush_round_arrived(struct flush_rounds *r, const struct needle_write *w);
 void flush_round_expect_nobody(struct flush_rounds *r);
 
 /* ---- batches, in the order of their lives ---- */
-/* Makes a batch that has just been filled a member.  b is borrowed until flush_round_remove(). */
+/* Makes b, which has just been filled with writes, take part in the rounds.  b must stay valid until flush_round_remove(). */
 void flush_round_add(struct flush_rounds *r, struct append_batch *b);
 /* Returns whether b must not be written now, because the flushes of a large round are running.  b need not be a member.  Ask again
  * when a flush has ended, or a write has arrived for b's volume. */
 bool flush_round_pauses(const struct flush_rounds *r, const struct append_batch *b);
-/* Reports that all of b is written, which starts its wait.  `ahead` is the written batch that is about to absorb b, or NULL. */
+/* Reports that all of b is written, which starts its wait.  `ahead` is an earlier written batch of the volume into which b is about
+ * to be merged, or NULL. */
 void flush_round_written(struct append_batch *b, struct append_batch *ahead, uint64_t now_ns);
-/* Returns whether the writes that wait for a volume may be written before its flush.  `first` is the volume's first batch. */
+/* Returns whether a volume's queued writes may still be written before the flush of `first`, its oldest batch, and so share it. */
 bool flush_round_admits(const struct append_batch *first, uint64_t now_ns);
 /* Makes the flush of `first` due, because the writes that wait for its volume could not be put into a batch. */
 void flush_round_close(struct append_batch *first);

@@ -1,4 +1,5 @@
-/* Merges versions from a peer replica into a volume: store_replica_merge().
+/* Merges versions from a peer replica into a volume: store_replica_merge(). A *peer* is another replica of the volume, and a
+ * *tombstone* records a delete. The *writer* is the one thread that appends to the volumes of a data directory.
  *
  * A *version* is a record or a tombstone. The versions go through the writer's batches like any other write, and share their
  * scheduling, flushes and failures. The writer decides whether each wins against the local version (replica_rules.h). The calling
@@ -42,7 +43,7 @@ struct merge {
 /* ---- from versions to writes ---- */
 
 /* Decodes a peer's record into m->write, and notes whether it is intact. Returns DFS_ECORRUPT if the header does not fit the key
- * and the length, or if the rest is corrupt and the version lacks `as_it_is`. */
+ * and the length. Any other corruption gives that error too, unless the caller has set `as_it_is` to accept a corrupt record. */
 static int decode_record(uint8_t version, struct merged *m)
 {
     const struct replica_version *v = m->version;
@@ -77,7 +78,7 @@ static void prepare(struct merge *g, struct merged *m, struct replica_version *v
         .fid = {.volume_id = g->volume->id, .key = v->key},
         .is_delete = v->record.n == 0,
         .append_at_ns = max_u64(g->version == NEEDLE_V3 ? v->time_ns : 0, TOMBSTONE_TIME_MIN_NS),
-        .durability = DURABILITY_GROUP, /* an indexed torn record would count in the digest as complete */
+        .durability = DURABILITY_GROUP, /* flush first: after a crash, a torn record in the index would count as complete */
         .privileged = true,
         .reserve.kind = g->call.terms.has_shard_set ? CLAIM_CODED : CLAIM_NONE,
         .merged = m,
@@ -89,7 +90,8 @@ static void prepare(struct merge *g, struct merged *m, struct replica_version *v
         m->write.append_at_ns = TOMBSTONE_TIME_MIN_NS;
 }
 
-/* Sets rc to DFS_EAGAIN in the last version of each key, and to DFS_EEXIST in the others. */
+/* Chooses the last version of each key in v for merging, by setting its rc to DFS_EAGAIN. The others get DFS_EEXIST, and are
+ * skipped. */
 static int pick_last_versions(struct replica_version *v, uint32_t count)
 {
     struct key_table seen = {0};
@@ -130,7 +132,7 @@ static int look_at_old(const struct replica_view *view, struct merged *m)
     char *buf;
 
     if (old->revision != view->gen->revision)
-        return 0; /* the writer will request it again */
+        return 0; /* a vacuum has replaced the .dat since; the writer will ask again with the new offset */
     static_assert(CHUNK_BYTES >= NEEDLE_TRAILER_MAX, "one buffer serves for both");
     buf = malloc(CHUNK_BYTES);
     if (buf == NULL)
@@ -193,8 +195,8 @@ static int look_up(struct merge *g)
 
 /* ---- through the writer ---- */
 
-/* Checks on the writer thread that the merge may begin. A backfilling replica also closes its watermark at yields_ns, the time up
- * to which its own versions lose. */
+/* Checks on the writer thread that the merge may begin. If the replica is being *backfilled*, that is, filled from a peer, its own
+ * versions up to yields_ns lose against the peer's. It therefore also rejects clients' writes up to that time from now on. */
 static int begin_on_writer(struct volume *v, void *arg)
 {
     struct merge *g = arg;
@@ -230,8 +232,8 @@ static int queue_on_writer(struct volume *v, void *arg)
     return rc;
 }
 
-/* Copies the results of the writes to their versions. Returns the error that ends the call, or else DFS_EAGAIN while some versions
- * are undecided, and 0 when none is. */
+/* Copies the results of the part's writes to their versions. Returns 0 if all versions are decided, and DFS_EAGAIN if some are not.
+ * If a write has failed with an error other than DFS_EEXIST or DFS_ECORRUPT, returns that error, which ends the merge. */
 static int state_of_part(const struct merge *g)
 {
     int state = 0;

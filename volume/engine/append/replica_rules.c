@@ -1,4 +1,6 @@
-/* Orders writes, rollbacks and versions from peers against the local version of their key (replica_rules.h). Writer thread.
+/* Orders writes, rollbacks and versions from peers against the local version of their key (replica_rules.h). Writer thread. A
+ * *peer* is another replica of the volume, and a *tombstone* records a delete. The *digest* is the sum of the hashes of the live
+ * records, by which replicas are compared as of a time, the *watermark*. A *backfill* fills a new or outdated replica from a peer.
  *
  * A *version* is a record or a tombstone, and the one with the later timestamp wins. There are three kinds of newcomer:
  *   - A *write* must be later than the local version and than the closed watermark, up to which the replica accepts no more writes.
@@ -7,9 +9,9 @@
  *   - A *peer's version* comes from repair. It ignores the closed watermark, and may also replace a corrupt record with the same
  *     time.
  *
- * The time of a live record is in w->old. That of a recent tombstone is in the digest state's table `recent`, which is complete
- * after recent_from_ns. Volumes of format versions 1 and 2 store no times, so that table also has their recent writes, and a peer's
- * version wins there only under the terms of a backfill, or against a corrupt record. */
+ * The time of a live record is in w->old. The time of a recent tombstone is in the table `recent` of the volume's digest state,
+ * which has all tombstones after recent_from_ns. Volumes of formats 1 and 2 store no times, so that table also has their recent
+ * writes. In such a volume, a peer's version wins only during a backfill, or against a corrupt record. */
 #include "volume/engine/append/replica_rules.h"
 
 #include "needle/err.h"
@@ -33,7 +35,7 @@ static uint64_t time_here(const struct needle_write *w)
 
     if (!w->old.live || !has_times(w))
         return key_table_get(&state->recent, w->fid.key);
-    /* No checksum covers the time. An impossible time must not make its record win forever. */
+    /* Treat a time after the replica's newest as unknown. No checksum covers the time, and a corrupt one must not win forever. */
     return w->old.append_at_ns <= state->kept.newest_ns ? w->old.append_at_ns : 0;
 }
 
@@ -56,8 +58,8 @@ bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns)
 }
 
 /* Returns whether the rollback w applies to the local version, whose time is time_ns. That version must be the write that w undoes,
- * and w must restore what that write replaced. A write that was sent in several rounds may have replaced itself, so the log is
- * followed back to the version that its first round replaced. */
+ * and w must restore what that write replaced. A write that was sent several times, each with a new timestamp, may have replaced
+ * its own earlier attempt. The log is therefore followed back to the version that the first attempt replaced. */
 static bool rollback_applies(const struct needle_write *w, const struct rollback_log *rollbacks, uint64_t time_ns)
 {
     const struct digest_state *state = w->volume->digest_state;
@@ -78,8 +80,9 @@ static bool rollback_applies(const struct needle_write *w, const struct rollback
     return has_times(w) ? e->old_ns == w->undo.before_ns : e->old_checksum == w->meta.checksum;
 }
 
-/* Decides on a write or a rollback; see replica_rules_decide(). A write without a time is stamped by this replica, so it is never
- * too old. A write with the time of the local version is a repetition if it is alike, and stale otherwise. */
+/* Decides whether a write or a rollback is stored. Returns 0 to store it, DFS_EEXIST if it repeats the local version, or DFS_ESTALE
+ * if it is too old or a rollback does not apply. A write without a time gets one from this replica, so it is never too old. A write
+ * with the time of the local version is a repetition if their contents are equal, and stale otherwise. */
 static int decide_write(struct needle_write *w, const struct rollback_log *rollbacks)
 {
     const struct digest_state *state = w->volume->digest_state;
@@ -99,7 +102,8 @@ static int decide_write(struct needle_write *w, const struct rollback_log *rollb
 
 /* ---- versions from a peer ---- */
 
-/* Returns whether the local version, whose time is here_ns, loses to any version from the peer (merge_terms.yields_ns). */
+/* Returns whether the local version, whose time is here_ns, loses to any version from the peer. During a backfill, all local
+ * versions up to the merge's yields_ns do. */
 static bool is_superseded(const struct needle_write *w, uint64_t here_ns)
 {
     uint64_t yields_ns = w->merged->call->terms.yields_ns;
@@ -126,8 +130,8 @@ static int decide_same_version(struct needle_write *w)
 }
 
 /* Decides on a peer's version of a key that is live here. The later time wins. A *rival* is a record with the same time, or with
- * the same Size in a volume without times. An intact rival with a time wins by the greater checksum, so that all replicas choose
- * alike. */
+ * the same size in a volume without times. In a volume with times, an intact rival wins if its checksum is greater, so that all
+ * replicas choose the same record. */
 static int decide_against_record(struct needle_write *w)
 {
     uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
@@ -221,8 +225,8 @@ void replica_rules_stored(const struct needle_write *w, const struct needle *n, 
     if ((w->generation != 0 || w->merged != NULL) && w->undo.count == 0 && !digest_state_guard(state).backfilling)
         rollback_log_add(rollbacks, &(struct rollback_entry){atomic_load(&state->era), n->key, w->stamped_ns, old_ns,
                                                              w->old.checksum, w->old.live, w->merged != NULL});
-    /* Once an older version has replaced a later one, the digest state can no longer give the digest as of a watermark before the
-     * later one. */
+    /* If this version is older than the one that it replaces, the digest as of a watermark before the replaced version can no
+     * longer be computed. Record that limit. */
     if (old_max_ns > w->stamped_ns)
         state->steps_from_ns = max_u64(state->steps_from_ns, old_max_ns);
     if (w->old.live)

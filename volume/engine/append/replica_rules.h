@@ -6,6 +6,10 @@
  * writer calls replica_rules_admit() and replica_rules_decide() when it fills a batch, and replica_rules_stored() when it publishes
  * the record.
  *
+ * A *version* is a record of a key, or a *tombstone*, which records its delete. A *peer* is another replica, whose versions repair
+ * *merges* into this one. The *generation* of a replica set rises with each change of the set. The *digest* is a sum of hashes by
+ * which replicas are compared as of a time, the *watermark*. A watermark is *agreed* once all replicas had the same digest for it.
+ *
  * These functions do no I/O: w->old describes the key's current version. Internal to the engine; writer thread. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_REPLICA_RULES_H
 #define DFS_VOLUME_ENGINE_APPEND_REPLICA_RULES_H
@@ -34,10 +38,11 @@ struct merged {
     struct replica_version *version;
     bool intact; /* the peer's record matches its checksum */
 
-    /* The writer's request: verify write.old if that is live, and otherwise find a tombstone of the key after after_ns.
-     * recent_drops is the digest state's counter at that moment; if it has changed since, the search must be repeated. */
+    /* What the writer asks the caller to look up: verify the record write.old if that is live, and otherwise find a tombstone of
+     * the key after after_ns. recent_drops is how often the table of recent tombstones had lost entries at that moment. If that
+     * number has changed since, the search must be repeated. */
     uint64_t after_ns, recent_drops;
-    /* The caller's results. */
+    /* The results of the caller's lookup, which the writer reads when the write is submitted again. */
     bool looked_for_tombstone, looked_at_old, old_intact;
     uint64_t tombstone_ns;
     struct needle_offset old_offset;
@@ -46,22 +51,23 @@ struct merged {
 
 /* Returns whether the rules below apply to w: it is a peer's version, or it or its volume has the generation of a replica set. */
 bool replica_rules_apply(const struct needle_write *w);
-/* Checks that the terms of a merge still hold. Returns DFS_ESTALE if the generation or the agreed watermark has changed. */
+/* Checks that the replica still has the generation and the agreed watermark in `terms`, which the caller noted before it fetched
+ * the peer's versions. Returns 0, or DFS_ESTALE if either has changed. */
 int replica_rules_check_terms(const struct volume *v, const struct merge_terms *terms);
 /* Checks that w was sent for the current state of the replica set. Returns DFS_EVERSION for a write of an older generation, and
  * DFS_ESTALE for a peer's version whose terms have changed. */
 int replica_rules_admit(const struct needle_write *w);
-/* Orders w against the local version of its key. Returns 0 if w must be stored, and DFS_EEXIST if the local version is equal or
- * wins. DFS_ESTALE: a write is too old, or a rollback does not apply. DFS_EAGAIN: a peer's version needs a lookup (struct
- * merged). */
+/* Compares w with the local version of its key. Returns 0 if w must be stored, or DFS_EEXIST if the local version is equal or wins.
+ * Returns DFS_ESTALE for a write that is too old, and for the undo of a failed write (a rollback) that does not apply here. Returns
+ * DFS_EAGAIN for a peer's version that needs a lookup first (struct merged). */
 int replica_rules_decide(struct needle_write *w, const struct rollback_log *rollbacks);
-/* Returns a time such that no write with a later one is stale. */
+/* Returns the time that a new write's timestamp must exceed so that this replica does not reject the write as too old. */
 uint64_t replica_rules_time_to_pass(const struct volume *v);
 /* Updates the digest state and the rollback log for w, which was stored as `n`, whether or not the volume is in a replica set. Call
  * it before the map changes. */
 void replica_rules_stored(const struct needle_write *w, const struct needle *n, struct rollback_log *rollbacks);
 
-/* Returns whether the write that is being rolled back was sent with this time. */
+/* Returns whether time_ns is one of the timestamps with which the failed write that u undoes was sent. */
 bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns);
 
 #endif

@@ -1,5 +1,6 @@
-/* A ring buffer of recent writes and the versions that they replaced, used to decide whether a rollback applies (rollback_log.h).
- * The buffer is allocated for the first entry, so a directory without replicated volumes needs none. */
+/* A ring buffer of recent writes and the versions that they replaced (rollback_log.h). A replica consults it before it undoes a
+ * write that has failed on another replica. The buffer is allocated when the first entry is added, so a data directory without
+ * replicated volumes needs none. */
 #include "volume/engine/append/rollback_log.h"
 
 #include <stdlib.h>

@@ -1,9 +1,10 @@
-/* Lets a replica decide whether a rollback applies. When a replicated write fails, its primary asks the other replicas to restore
- * the previous version, and each must check that this is the version which the write replaced there.
+/* Lets a replica decide whether a rollback applies. When a replicated write fails, the server that received it from the client asks
+ * the other replicas to restore the previous version. That is a *rollback*. Each replica must check that the restored version is
+ * the one which the write replaced there.
  *
- * The log therefore records what the latest writes to managed replicas replaced, for all volumes of a data directory. It is a ring
- * buffer that is searched from its end, because writes are frequent and rollbacks rare. A rollback that finds no entry is not
- * applied, and reconciliation resolves the difference. Writer thread. */
+ * The log therefore records what the latest writes to replicated volumes replaced, for all volumes of a data directory. It is a
+ * ring buffer that is searched from its end, because writes are frequent and rollbacks rare. A rollback that finds no entry is not
+ * applied, and the next comparison of the replicas repairs the difference. Writer thread. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
 #define DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
 
@@ -13,12 +14,12 @@
 
 /* One stored write, and the version that it replaced. */
 struct rollback_entry {
-    uint64_t era; /* of the volume's digest state; entries from before a reopening or a backfill no longer match */
+    uint64_t era; /* identifies the volume, and changes when it is reopened or refilled, so that older entries no longer match */
     uint64_t key, time_ns;
     uint64_t old_ns; /* time of the previous version, live or not; 0 = unknown */
     uint32_t old_checksum;
     bool old_live;
-    bool merged; /* a version from a peer; it hides a write with the same time */
+    bool merged; /* repair copied this version from another replica; a write with the same time can then not be rolled back */
 };
 
 /* A zeroed log is empty. */

@@ -1,5 +1,6 @@
-/* Implements the queue in front of a disk (disk_queue.h).  The fair queue itself only chooses an order.  This file puts a lock
- * around it, starts the turns that it admits after each change, and notes whether the disk makes progress. */
+/* Implements the queue in front of a disk (disk_queue.h).  A *turn* is one request's permission to use the disk.  The fair queue
+ * (net/load/fair_queue.h) only chooses the order of the turns.  This file puts a lock around it, starts the turns that it admits
+ * after each change, and notes whether the disk makes progress. */
 #include "volume/engine/base/disk_queue.h"
 
 #include "needle/bytes.h"
@@ -8,8 +9,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
 
-/* A client that leaves after waiting this long has run out of patience.  One that leaves sooner has changed its mind, as a reader
- * does that seeks. */
+/* A client that leaves after waiting this long counts as having timed out, and the fair queue then serves its tenant's newest
+ * requests first.  A client that leaves sooner has merely changed its mind, as a reader does when it seeks. */
 #define IMPATIENT_MS    500u
 /* Background work waits at most this long at a disk that serves nobody, because the other requests may be waiting for that work. */
 #define PASS_SILENCE_MS 1000u
@@ -32,8 +33,9 @@ void disk_queue_release(struct disk_queue *q)
     pthread_mutex_destroy(&q->lock);
 }
 
-/* Starts the turns that are due.  `own` is the caller's turn, whose start() is not called.  A turn without start() belongs to
- * disk_queue_pass(), and takes no room in the fair queue's window of running requests. */
+/* Starts the waiting turns that the fair queue admits now.  `own` is the caller's turn, whose start() is not called.  A turn
+ * without start() belongs to a thread that waits in disk_queue_pass().  That thread is woken, and its turn does not count as
+ * running. */
 static void dispatch_locked(struct disk_queue *q, const struct disk_turn *own, uint64_t now_ms)
 {
     struct fair_ticket *t;

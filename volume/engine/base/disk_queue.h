@@ -1,13 +1,15 @@
 /* A fair queue (net/load/fair_queue.h) in front of the disk of a data directory.
  *
  * A request takes a *turn* before it uses the disk.  The queue admits only a limited cost at a time, so the other requests wait
- * here, where their tenants get equal shares, and not in the device:
+ * here, and not in the device.  Here each *tenant*, such as a bucket or a collection, gets an equal share.  A turn has these
+ * states:
  *
  *   disk_queue_enter() -> waiting -> start() -> running -> disk_queue_leave() or disk_queue_abandon()
  *                            '-> disk_queue_cancel()
  *
- * Each directory has one queue for uncached reads, and one for each lane of uploads, so that neither hanging writes nor a silent
- * peer can hold up the others.  volume/DESIGN.md has the rules.  Times are those of clock_mono_ms().  Any thread. */
+ * Each directory has one queue for uncached reads, and one for each class of uploads (the lanes of cache/writeback.h).  So writes
+ * that hang, or that wait for a silent replica, cannot hold up the other classes.  volume/DESIGN.md has the rules.  Times are those
+ * of clock_mono_ms().  Any thread. */
 #ifndef DFS_VOLUME_ENGINE_BASE_DISK_QUEUE_H
 #define DFS_VOLUME_ENGINE_BASE_DISK_QUEUE_H
 
@@ -45,12 +47,14 @@ void disk_queue_release(struct disk_queue *q);
 bool disk_queue_enter(struct disk_queue *q, struct disk_turn *turn);
 /* Ends a turn that has begun. */
 void disk_queue_leave(struct disk_queue *q, struct disk_turn *turn);
-/* Ends a turn that has begun, because its client has given up: see fair_queue_abandon(). */
+/* Ends a turn that has begun, because its client has given up.  The tenant's other old requests will probably be given up too, so
+ * its newest ones are served first for a while. */
 void disk_queue_abandon(struct disk_queue *q, struct disk_turn *turn);
 /* Withdraws a turn that waits, because its client has left.  Returns false, and does nothing, if it does not wait. */
 bool disk_queue_cancel(struct disk_queue *q, struct disk_turn *turn);
-/* Waits for the tenant's turn and charges it the cost, for a background thread that does its own I/O.  The tenant gets at least one
- * part for each `parts` that all others get together.  The wait also ends when the disk serves nobody.  Not on a loop. */
+/* Blocks a background thread that does its own I/O until its tenant's turn comes, and charges `cost` to that tenant.  The tenant's
+ * share of the disk is at least 1/parts of what all others get together.  The wait also ends if the disk serves nobody for a
+ * second.  Do not call it on an event loop. */
 void disk_queue_pass(struct disk_queue *q, uint64_t tenant, uint64_t cost, uint32_t parts);
 
 /* Returns whether the turn is making progress: the disk has served somebody since since_ms, and this turn does not take far longer

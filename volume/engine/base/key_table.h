@@ -9,12 +9,12 @@
 struct key_table {
     struct key_entry *slots;
     size_t slot_count, count;
-    uint64_t seed; /* random, because clients choose the keys */
+    uint64_t seed; /* of the hash; random, so that clients, who choose the keys, cannot provoke collisions */
 };
 
 /* Returns the value of the key, or 0 if the key is absent. */
 uint64_t key_table_get(const struct key_table *t, uint64_t key);
-/* Sets the value of the key, which must not be 0. Only a new key can fail, with DFS_ENOMEM. */
+/* Sets the key's value to `value`, which must not be 0. Returns 0, or DFS_ENOMEM if there is no memory for a new key. */
 int key_table_set(struct key_table *t, uint64_t key, uint64_t value);
 /* Returns the mean of the values, rounded down; 0 if the table is empty. */
 uint64_t key_table_mean(const struct key_table *t);

@@ -11,12 +11,13 @@
 enum needle_map_kind { NEEDLE_MAP_MEMORY, NEEDLE_MAP_LEVELDB };
 
 struct needle_value {
-    struct needle_offset offset; /* of the live record; of the deleted one when deleted */
+    struct needle_offset offset; /* where the key's record is in the .dat; for a deleted key, where its last record is */
     uint32_t size;               /* body size of that record */
     bool deleted;
 };
 
-/* A reader's claim against hole punching (base/read_section.h). A zeroed section is not entered. */
+/* While a reader has entered this section, the disk blocks of the record that it found are not freed, even if the record is deleted
+ * (base/read_section.h). A zeroed section is not entered. */
 struct read_section {
     atomic_uint *count;
 };

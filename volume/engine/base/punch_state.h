@@ -1,8 +1,9 @@
-/* The state of hole punching in one generation of a volume. Internal to the engine. A zeroed struct is the initial state.
+/* The state of hole punching in a volume's data file. Internal to the engine. A zeroed struct is the initial state.
  *
- * Punching frees the blocks of dead records without a vacuum (vacuum/punch.c). It works in rounds, which read the new entries of
- * the .idx, and keep those whose records are large enough for a hole. A record that has died is punched after a grace period, in
- * which the reads end that found it live (read_section.h). */
+ * Punching frees the disk blocks of dead records, those that were deleted or overwritten, without rewriting the file
+ * (vacuum/punch.c). It works in rounds. Each reads the new entries of the index (.idx), and keeps those whose records are large
+ * enough for a hole. A dead record is punched only after a *grace period*, which lasts until all reads that found it live have
+ * ended (read_section.h). *Garbage* is the dead bytes that only a rewrite of the file, a vacuum, can free. */
 #ifndef DFS_VOLUME_ENGINE_BASE_PUNCH_STATE_H
 #define DFS_VOLUME_ENGINE_BASE_PUNCH_STATE_H
 
@@ -12,18 +13,18 @@
 #include "needle/idx.h"
 #include "volume/engine/base/read_section.h"
 
-/* How long punching pauses after each call of a raw reader, normally and when space is low. Such a reader copies the index first
- * and the records later, in several calls. */
+/* How long punching pauses after each call of a client that copies the volume's files, normally and when space is low. Such a
+ * client copies the index first and the records later, so it still needs records that have died meanwhile. */
 #define PUNCH_PAUSE_AFTER_RAW_MS 600000u
 #define PUNCH_PAUSE_LOW_SPACE_MS 10000u
 
 struct punch_state {
     /* These belong to the thread that calls store_punch_holes(). */
-    uint64_t next_entry;       /* of the .idx: the earlier ones have been read */
+    uint64_t next_entry;       /* the number of the first entry of the .idx that no round has read yet */
     struct idx_row *unpunched; /* the entries of records that are large enough for a hole; the dead ones come first */
     uint32_t count, cap, dead_count;
-    uint64_t seen_deleted_count; /* of the map, when the dead entries were last collected */
-    struct grace_period grace;   /* for the dead entries */
+    uint64_t seen_deleted_count; /* the volume's number of deleted records when the dead entries were last collected */
+    struct grace_period grace;   /* the wait for the readers of the dead entries' records */
     uint64_t progress_ms;        /* when a round last succeeded */
     bool unsupported;            /* the file system cannot punch holes */
 

@@ -1,9 +1,10 @@
-/* Tells hole punching when the reads have ended that may have found a record while it was live.
+/* Hole punching frees the disk blocks of deleted records. This file tells it when all reads have ended that may have found a record
+ * before its delete.
  *
  * A reader enters a section before it looks a key up, and leaves it after its last access to the record's data. Sections are
  * counted in two phases, and new ones always join the current phase, so the other phase drains however busy the volume is. Once
- * both counts have been seen at zero after a record died, no reader has it. Unlike an epoch (epoch.h), a section may span loop
- * steps and threads. Any thread; nothing blocks. */
+ * both counts have been seen at zero after a record died, no reader has it. Unlike the protection of epoch.h, a section may last
+ * over several iterations of an event loop, and move between threads. Any thread; nothing blocks. */
 #ifndef DFS_VOLUME_ENGINE_BASE_READ_SECTION_H
 #define DFS_VOLUME_ENGINE_BASE_READ_SECTION_H
 
@@ -27,7 +28,8 @@ static inline struct read_section read_section_enter(struct read_sections *s)
 {
     struct read_section section = {&s->open[atomic_load(&s->phase) % 2]};
 
-    /* This and the operation in grace_period_is_over() both modify the count, which orders a later lookup after the delete. */
+    /* grace_period_is_over() reads the count with an atomic addition too, so the two are ordered. If it misses this reader, the
+     * reader's lookup comes after the delete, and cannot find the record. */
     atomic_fetch_add(section.count, 1);
     return section;
 }

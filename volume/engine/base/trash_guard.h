@@ -10,14 +10,15 @@
 #include <stdint.h>
 
 struct trash_guard {
-    /* Constant once the directory is attached. Until doubted_until_ns, ages are measured by the monotonic clock plus the offset. */
+    /* Until the monotonic clock reaches doubted_until_ns, the wall clock is not trusted, and the present time is the monotonic
+     * clock plus offset_ns. Both fields are constant once trash_dir_attach() has set them. */
     uint64_t doubted_until_ns, offset_ns;
 
     pthread_mutex_t lock;  /* protects the fields below; held during an eviction */
     uint32_t futile_count; /* consecutive evictions that freed too little */
-    uint64_t futile_bytes; /* bytes that they should have freed */
-    uint64_t free_bytes;   /* free space before the first of them */
-    uint64_t futile_ms;    /* time of the last of them */
+    uint64_t futile_bytes; /* bytes that those evictions should have freed */
+    uint64_t free_bytes;   /* free space before the first of those evictions */
+    uint64_t futile_ms;    /* time of the last of those evictions */
 };
 
 /* The caller of both functions holds the guard's lock. */

@@ -17,17 +17,17 @@
 #define BUCKET_BITS     15u
 #define STRIPES         64u
 #define LINE_BYTES      64
-/* How many used entries one insertion passes over at most. */
+/* To make room for one new entry, eviction spares at most this many entries that were used recently. */
 #define CHANCES_MAX     64u
 /* 2^64 divided by the golden ratio. */
 #define HASH_MULTIPLIER 0x9e3779b97f4a7c15u
 
 struct block_sums {
     atomic_uint refs;
-    uint32_t block_bits; /* a shift is cheaper than a division */
+    uint32_t block_bits; /* log2 of the block size, because a shift is cheaper than a division */
     uint64_t data_bytes;
 
-    atomic_bool is_used; /* since eviction last passed over it */
+    atomic_bool is_used; /* a lookup has found this entry since eviction last spared it */
 
     /* protected by the cache's lock */
     struct file_sums *file; /* NULL until it is cached */

@@ -4,8 +4,9 @@
  * the end of each block, which costs no second pass.  A block is intact if it continues the CRC from the value before it to the
  * value after it.
  *
- * One cache for the whole process keeps the sums that were used last.  Only the chunks of S3 also store theirs (chunk_range.h). Any
- * other record without cached sums is verified in full before any of it is sent.  Any thread. */
+ * One cache for the whole process keeps the sums that were used last.  Only records with the data of S3 objects also store their
+ * sums on the disk (chunk_range.h).  Any other record without cached sums is verified in full before any of it is sent.  Any
+ * thread. */
 #ifndef DFS_VOLUME_ENGINE_CACHE_BLOCK_SUMS_H
 #define DFS_VOLUME_ENGINE_CACHE_BLOCK_SUMS_H
 
@@ -14,7 +15,7 @@
 
 #include "needle/bytes.h"
 
-#define SUM_BLOCK_BYTES (16u * 1024u) /* of computed sums */
+#define SUM_BLOCK_BYTES (16u * 1024u) /* the block size of the sums that struct running_crc computes */
 
 /* ---- computing ---- */
 
@@ -59,7 +60,7 @@ bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes dat
 
 /* The cached sums of one file, by the position of their records.  A zeroed struct has none.  It must not move. */
 struct file_sums {
-    LIST_HEAD(, block_sums) list; /* private, like the next */
+    LIST_HEAD(, block_sums) list; /* private, as is memory_bytes */
     uint64_t memory_bytes;
 };
 

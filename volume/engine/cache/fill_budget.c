@@ -5,13 +5,15 @@
 #include "needle/bytes.h"
 #include "net/sys/clock.h"
 
-/* Filling may take these fractions (1/n) of the CPUs, and of each directory's writer. */
+/* Filling the cache may take 1/CPU_PART of the process's CPUs, and at most 1/WRITER_PART of the time of the writer threads, of
+ * which each data directory has one. */
 #define CPU_PART        16u
 #define WRITER_PART     2u
 /* No byte is charged more than this, so that one stall of a virtual CPU cannot spend the budget. */
 #define NS_PER_BYTE_MAX 4u
 #define DEBT_ALLOWED_NS (FILL_BUDGET_FIRST_BYTES * NS_PER_BYTE_MAX)
-/* The debt has a cap. Writes that have to use the cache are charged too, and must not keep the others out long after their end. */
+/* The cap on the debt. Writes that cannot bypass the cache are charged even when the budget is spent. Without a cap, their debt
+ * would keep other writes out of the cache long after they have ended. */
 #define DEBT_MAX_NS     (2 * DEBT_ALLOWED_NS)
 /* The latest write has this weight (1/n) in the average cost. */
 #define LATEST_PART     8u

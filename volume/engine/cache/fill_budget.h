@@ -1,7 +1,8 @@
 /* Limits the CPU time that large records may spend on filling the page cache.
  *
  * The cost of a new page differs tenfold between machines, and one thread fills the pages for a whole data directory.  So the cost
- * is measured, and records bypass the cache with direct I/O while the budget is spent.
+ * is measured, and records bypass the cache with direct I/O while the budget is spent.  The CPU time is added to a *debt*, which
+ * passing time pays off, and the budget is spent while the debt is too high.
  *
  * The budget is a part of struct write_cache (write_cache.h), whose lock protects it.  now_ms is monotonic, but another thread may
  * have passed a later value already. */
@@ -18,9 +19,9 @@
 
 /* All fields are private. */
 struct fill_budget {
-    uint64_t ns_per_ms; /* the rate at which the debt is paid */
+    uint64_t ns_per_ms; /* the nanoseconds of debt that each millisecond pays off */
     uint64_t debt_ns, debt_at_ms;
-    uint64_t ns_per_kb; /* what recent writes have cost */
+    uint64_t ns_per_kb; /* the average CPU time that recent writes took for 1 KiB */
     uint64_t paused_until_ms;
 };
 
@@ -30,7 +31,7 @@ void fill_budget_init(struct fill_budget *b, uint64_t millicpus, uint32_t dir_co
 bool fill_budget_allows_write(struct fill_budget *b, uint64_t now_ms);
 /* Charges the budget for a write of `bytes`, at least one, that took cpu_ns to go through the cache. */
 void fill_budget_charge_write(struct fill_budget *b, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms);
-/* Returns whether the budget has room to load so many bytes from the disk, and then charges what writing them would cost. */
+/* Returns whether the budget allows a read to load `bytes` into the page cache.  If so, charges what a write of that size costs. */
 bool fill_budget_takes_read(struct fill_budget *b, uint64_t bytes, uint64_t now_ms);
 
 #endif

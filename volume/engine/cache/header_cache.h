@@ -1,8 +1,9 @@
-/* Remembers the cookie and the data length of records, so that an unverified read of a range needs no second read for the header.
+/* Remembers two fields of the headers of records: the cookie, which a request must match, and the length of the data. A read of a
+ * range that does not verify the record's checksum then needs no second disk read for the header.
  *
- * The cache belongs to one generation of a volume, in which the record at an offset never changes, so nothing is invalidated. It
- * has one entry of 8 bytes for each 256 KB of the .dat; smaller records displace each other. The table is allocated on first use,
- * and without memory the cache stays empty. Any thread; no lock. */
+ * The cache belongs to one data file (.dat) of a volume. The record at an offset of that file never changes, so nothing is
+ * invalidated. It has one entry of 8 bytes for each 256 KB of the .dat; smaller records displace each other. The table is allocated
+ * on first use, and without memory the cache stays empty. Any thread; no lock. */
 #ifndef DFS_VOLUME_ENGINE_CACHE_HEADER_CACHE_H
 #define DFS_VOLUME_ENGINE_CACHE_HEADER_CACHE_H
 

@@ -1,8 +1,11 @@
 /* Keeps the credit that decides whether large records go through the page cache (write_cache.h).
  *
- * Writes spend the credit of their kind, and time and reads earn it.  To notice that a record is read soon after its write, or that
- * cold data is read twice, two small tables remember hashes of recent records.  Both are lossy, which is harmless: a wrong or
- * missing entry changes only the way that some bytes take. */
+ * Each kind of record has a *credit*: the bytes that it may still write through the cache.  Writes spend it, and time and reads
+ * earn it.  A *burst* is the most credit that time alone earns, WRITE_CACHE_BURST_BYTES.  A *cold read* is a long read of data that
+ * is not cached.  The *budget* limits the CPU time for filling the cache (fill_budget.h).
+ *
+ * Two small tables remember hashes of recent records, to notice that a record is read soon after its write, or that cold data is
+ * read twice.  Both are lossy, which is harmless: a wrong or missing entry changes only whether some bytes go through the cache. */
 #include "volume/engine/cache/write_cache.h"
 
 #include "needle/bytes.h"
@@ -13,9 +16,9 @@
 #define TIME_EARNS_PER_S ((uint64_t)16 << 20)
 /* The first read of a recently written record earns this multiple of its length. */
 #define READ_EARNS 4u
-/* Reads can accumulate this many bursts of credit, for which the cache stays in use after the reads stop. */
+/* Reads can raise the credit to this many bursts.  After the reads stop, writes keep using the cache until that credit is spent. */
 #define READ_BURSTS 8u
-#define REREADS_SAVED_MAX 4u /* cold reads keep the credit of so many second reads */
+#define REREADS_SAVED_MAX 4u /* the credit of cold reads is at most what this many second reads earn */
 /* Writes without credit leave this fraction (1/n) of the available memory free. */
 #define RESERVE_PART 4u
 /* Data that has bypassed the cache in so many reads is loaded by the next one, even beyond the budget. */
@@ -77,10 +80,10 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_k
     earn_locked(a, READ_EARNS * atomic_exchange(&a->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
     bool takes = spend_locked(a, bytes) || (kind == CACHE_BLOB && fits_unused_memory_locked(c, bytes));
 
-    /* Blobs on a disk that seeks are exempt from the budget.  Nothing tells whether they will be read, and each read that misses
-     * the cache would cost a seek. */
+    /* The write must also fit the budget of CPU time, unless it is a user's blob on a disk that seeks.  Nothing tells whether such
+     * a blob will be read, and each read that misses the cache would cost a seek. */
     takes = takes && ((kind == CACHE_BLOB && seeks) || fill_budget_allows_write(&c->budget, now_ms));
-    if (takes) /* until the kernel is asked again */
+    if (takes) /* estimate the free memory until the kernel is asked again */
         c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
     atomic_fetch_add(&c->written_bytes, bytes);
     pthread_mutex_unlock(&c->lock);
@@ -96,8 +99,9 @@ void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, 
 
 /* ---- tracking reads of recent records ---- */
 
-/* A slot has a tag in its upper half.  Its lower half has the kind above so many bits of a *tick*, which measures the record's age.
- * Ticks wrap, so only their differences are used. */
+/* A slot of either table is one word.  Its upper half is a *tag*, a part of the record's hash.  Its lower half has the record's
+ * kind, and below that TICK_BITS bits of a *tick*, a counter that measures the record's age.  Ticks wrap, so only their differences
+ * are used. */
 #define TICK_BITS 29u
 #define TICK_MASK ((1u << TICK_BITS) - 1)
 
@@ -147,8 +151,8 @@ static uint32_t age_of(uint64_t slot, uint32_t tick)
     return (tick - (uint32_t)slot) & TICK_MASK;
 }
 
-/* Returns the tick for the table of written records: the megabytes of large records written so far.  A record's age in those says
- * whether it would still be in memory. */
+/* Returns the current tick for the table of written records: the megabytes of large records written so far.  The megabytes written
+ * after a record show whether it would still be in memory. */
 static uint32_t written_mb(const struct write_cache *c)
 {
     return (uint32_t)(atomic_load(&c->written_bytes) >> 20);

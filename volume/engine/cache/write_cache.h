@@ -19,7 +19,7 @@
 #include "net/sys/memory.h"
 #include "volume/engine/cache/fill_budget.h"
 
-#define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* maximum credit from time */
+#define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* the most credit that time alone can earn */
 /* The size of two set-associative tables: that of written records, and that of cold reads.  With only one way, two records that are
  * read in turn could keep each other out of the cache for ever. */
 #define WRITE_CACHE_SETS 4096u
@@ -31,10 +31,11 @@
 
 /* Each kind of record has its own credit, because reads of one say nothing about the others. */
 enum write_cache_kind {
-    CACHE_BLOB, /* only these may fill unused memory without credit */
+    CACHE_BLOB, /* users' blobs; only these may fill unused memory without credit */
     CACHE_S3,
     CACHE_FS,
-    CACHE_FROM_PEER, /* of S3 or a file system; gateways read where they wrote, so these are cached only for readers */
+    /* Data of S3 or a file system from another replica; it is read at that replica, so only reads earn it credit. */
+    CACHE_FROM_PEER,
     CACHE_COLD_READ,
     CACHE_KIND_COUNT,
 };
@@ -45,15 +46,16 @@ struct write_cache {
     const char *root;
     struct memory_room memory;
     uint64_t memory_until_ms;
-    uint64_t read_ms; /* of the latest cold read */
+    uint64_t read_ms; /* the time of the latest cold read */
     struct fill_budget budget;
     struct write_cache_account {
         uint64_t credit_bytes, credit_at_ms;
         _Atomic uint64_t asked_bytes;
     } accounts[CACHE_KIND_COUNT];
     _Atomic uint64_t written_bytes;
-    _Atomic uint64_t reach_bytes; /* bytes of later writes that a record would survive in memory */
-    /* A slot has a hash of the record, its kind and a tick, or is 0.  Each set has its latest record first. */
+    _Atomic uint64_t reach_bytes; /* a cached record is assumed to be evicted after this many bytes of later writes */
+    /* The tables of recently written records and of recent cold reads.  A slot has a hash of the record, its kind and a counter for
+     * its age, or is 0.  Each set has its latest record first. */
     _Atomic uint64_t written[WRITE_CACHE_SETS][WRITE_CACHE_WAYS], read[WRITE_CACHE_SETS][WRITE_CACHE_WAYS];
 };
 
@@ -61,8 +63,8 @@ struct write_cache {
 void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count);
 void write_cache_release(struct write_cache *c);
 
-/* Returns whether `bytes` of large records should be written through the cache, and spends their credit either way.  On a disk that
- * `seeks`, blobs need no budget. */
+/* Returns whether `bytes` of large records should be written through the cache, and spends their credit either way.  If the disk
+ * `seeks`, the budget of CPU time does not apply to CACHE_BLOB. */
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, bool seeks, uint64_t now_ms);
 /* Returns whether a cold read should go through the cache.  The second read of the data does, and so do those that follow while the
  * data is being loaded.  Data that is absent again later counts as new.  `hash` identifies the data's volume and offset. */

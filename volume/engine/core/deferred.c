@@ -1,8 +1,9 @@
 /* Maps the hole of an in-place vacuum to the old .dat, stores that map in B.cpm, and reads through it.
  *
- * An in-place vacuum swaps in a new .dat that has a hole where the live records belong, and copies them afterwards (deferred.h).
- * The map is a sorted array of *extents*, each a run of records that are adjacent in both files. B.cpm has a header and then that
- * array. */
+ * A vacuum copies the live records of a volume into a new data file (.dat). An *in-place* vacuum lacks the space for that. It swaps
+ * in a new .dat that has a hole where the live records belong, and copies them afterwards (deferred.h). The map is a sorted array
+ * of *extents*, each a run of records that are adjacent in both files. B.cpm, where B is the volume's base name, has a header and
+ * then that array. */
 #include "volume/engine/core/deferred.h"
 
 #include <stdlib.h>
@@ -126,7 +127,8 @@ int deferred_save(const struct deferred *d, const struct superblock *sb, int fd)
     return rc == 0 ? disk_write(fd, head, sizeof head, 0) : rc;
 }
 
-/* Checks that the loaded extents ascend in both files and begin after the superblock and the stubs, and sets old_end. */
+/* Checks that the loaded extents ascend in both files and begin at or after superblock_end(), where the records of a .dat start,
+ * and sets old_end. */
 static int check_extents(struct deferred *d, const struct superblock *sb)
 {
     if (d->extents[0].new_pos < superblock_end(sb))
@@ -220,8 +222,8 @@ int deferred_read_old(const struct deferred *d, void *buf, size_t n, uint64_t po
 }
 
 /* Reads the part of the range that lies in the hole from the old file, and the rest from the new one. The copying thread truncates
- * the old file only after it has lowered `end`. So bytes from the old file are valid if `end` is still beyond them afterwards, and
- * otherwise the read is repeated. */
+ * the old file only after it has lowered d->end, the position from which the new file is complete. So bytes from the old file are
+ * valid if `end` is still beyond them afterwards, and otherwise the read is repeated. */
 int deferred_read(const struct deferred *d, int new_fd, void *buf, size_t n, uint64_t pos, bool cached)
 {
     if (!deferred_covers(d, pos))

@@ -1,15 +1,17 @@
 /* The records that an in-place vacuum has not yet copied from the old .dat to the new one.
  *
- * A vacuum without room for a copy leaves a hole in the new .dat where the live records belong, and swaps the files as usual. The
- * old file stays as B.cpo, and B.cpm maps the hole to it. The records are then copied from the end to the start, and B.cpo is
- * truncated behind them, so its length is the only record of progress. needle/FORMAT.md has the formats.
+ * A vacuum frees space by copying a volume's live records into a new data file, B.dat, where B is the volume's base name. An
+ * *in-place* vacuum has no room for a copy. It leaves a hole in the new .dat where the live records belong, and swaps the files as
+ * usual. The old file stays as B.cpo, and B.cpm maps the hole to it. The records are then copied from the end to the start, and
+ * B.cpo is truncated behind them, so its length is the only record of progress. needle/FORMAT.md has the formats.
  *
  *   B.dat   | superblock | hole ............ | copied | appended since |
  *                                            ^ end
  *   B.cpo   | superblock | live | dead | live |
  *
  * The version byte of B.dat has DEFERRED_FLAG for as long as there is a hole, so no other program takes the zeros for records.
- * Without that flag, B.cpo and B.cpm are leftovers. In a conversion, stubs and decoded records precede the hole.
+ * Without that flag, B.cpo and B.cpm are leftovers. A vacuum that converts the volume to or from erasure coding writes the
+ * converted entries in front of the hole.
  *
  * This file has the map and the reads, and deferred_copy.h the copying. Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_CORE_DEFERRED_H
@@ -31,15 +33,15 @@ struct deferred_extent {
     uint64_t new_pos, old_pos;
 };
 
-/* The extents ascend in both files, and do not change once other threads can see them. */
+/* The map from the hole to the old file. The extents ascend in both files, and do not change once other threads can see them. */
 struct deferred {
     struct deferred_extent *extents;
     uint64_t count, cap;
-    uint64_t new_end, old_end; /* of the last extent */
+    uint64_t new_end, old_end; /* where the last extent ends in the new and in the old file */
     int old_fd;
-    _Atomic uint64_t end;  /* the new file is complete from here on; 0 once the flag is cleared */
-    atomic_bool is_unread; /* no reader of an earlier generation is left */
-    bool is_reopened;      /* it was loaded from B.cpm, after the swap had been made durable */
+    _Atomic uint64_t end;  /* the new file is complete from here on; 0 once DEFERRED_FLAG is cleared */
+    atomic_bool is_unread; /* the reads that began before the swap, and use the old file directly, have all ended */
+    bool is_reopened;      /* the map was loaded from B.cpm, after the swap had been made durable */
 };
 
 /* Returns an empty map, or NULL if memory is exhausted. */
@@ -49,22 +51,24 @@ void deferred_free(struct deferred *d);
 /* Returns whether a record at these positions can be added to the map: it must directly follow the last record in the new file, and
  * must not precede it in the old one. */
 bool deferred_can_add(const struct deferred *d, uint64_t new_pos, uint64_t old_pos);
-/* Adds a record that deferred_can_add() allows. DFS_ENOMEM. */
+/* Adds a record that deferred_can_add() allows. Returns 0 or DFS_ENOMEM. */
 int deferred_add(struct deferred *d, uint64_t new_pos, uint64_t old_pos, uint64_t bytes);
 /* Returns the position in the new file of the first live byte at or after old_pos. The map must not be empty. Any thread. */
 uint64_t deferred_new_pos(const struct deferred *d, uint64_t old_pos);
-/* Returns the value of `end` at the swap: the bytes from there on are copied before it. The map must not be empty. */
+/* Returns the value that d->end has when the files are swapped. The bytes from that position on are copied before the swap. The map
+ * must not be empty. */
 uint64_t deferred_first_end(const struct deferred *d);
 
-/* Writes the map for the new .dat with that superblock, without flushing it. DFS_ENOMEM, or an error of disk_write(). */
+/* Writes the map for the new .dat with that superblock, without flushing it. Returns 0, DFS_ENOMEM or an error of disk_write(). */
 [[nodiscard]] int deferred_save(const struct deferred *d, const struct superblock *sb, int fd);
-/* Reads the map of a .dat with that superblock and length into an empty d. DFS_ECORRUPT if it is damaged or belongs to another
- * file, DFS_ENOMEM, or an error of disk_read(). */
+/* Reads the map of a .dat with that superblock and length into an empty d. Returns DFS_ECORRUPT if the map is damaged or belongs to
+ * another file. The other errors are DFS_ENOMEM and those of disk_read(). */
 int deferred_load(struct deferred *d, const struct superblock *sb, uint64_t dat_bytes, int fd);
-/* Reads the superblock of a .dat that has the flag. DFS_ENOTFOUND if it has not, or an error of disk_read(). */
+/* Reads the superblock of a .dat that has DEFERRED_FLAG. Returns 0, DFS_ENOTFOUND if the flag is absent, or an error of
+ * disk_read(). */
 int deferred_read_superblock(int fd, struct superblock *out);
-/* Restores the version byte of a complete .dat from its map, if a power failure has torn the write that cleared the flag. Does not
- * flush. Errors of disk_read() and disk_write(). */
+/* Restores the version byte of a complete .dat from its map, if a power failure has torn the write that cleared DEFERRED_FLAG. Does
+ * not flush. Returns 0, or an error of disk_read() or disk_write(). */
 int deferred_repair_version(int dat_fd, int map_fd);
 
 /* Reads n bytes at `pos` of the new file from their places in the old one. The extents must cover the range. Returns the errors of

@@ -13,8 +13,12 @@
  * struct until the store is freed, so a pointer to it stays valid (store_directories.h).
  *
  * Two things keep a full disk usable.  Ordinary writes stop early, and leave a *reserve* for the work that frees space
- * (location/location_reserve.c).  The *ballast* is a file of allocated blocks, which are released when even a tombstone finds no
- * room.  A *slot* is the permission to hold one volume.
+ * (location/location_reserve.c).  The *ballast* is a file of allocated blocks, which are released when even a *tombstone*, the
+ * record of a delete, finds no room.  A *slot* is the permission to hold one volume.
+ *
+ * A *vacuum* frees space by rewriting a volume without its dead records, and an *in-place* vacuum needs almost no free space for
+ * that.  The *trash* keeps deleted data for undo.  A *gateway* is a daemon that stores S3 objects, file systems or virtual disks in
+ * volumes.  A *loop* is a thread that serves requests and must never block.  *Maintenance* visits each directory every few seconds.
  *
  * This header also declares the functions that higher layers define for a directory, under the names of their files. */
 #ifndef DFS_VOLUME_ENGINE_CORE_DISK_LOCATION_H
@@ -58,10 +62,10 @@
 #define LOCATION_BALLAST_VACUUM_BYTES (5u << 19)
 /* How long the file system's figures of free space are cached. */
 #define LOCATION_SPACE_AGE_MS 1000u
-/* With -max 0, a directory has as many slots as whole volumes fit into its free space.  Most new collections stay small, so it gets
- * further slots for them.  It always has LOCATION_SLOTS_MIN in all, and that many free ones while it has no more volumes than GiB
- * of room.  However little is free, that holds up to one volume for each LOCATION_SMALL_SLOT_BYTES of the disk's size, and at most
- * LOCATION_SMALL_SLOTS_MAX. */
+/* The option -max sets the number of slots.  With -max 0, a directory has as many slots as whole volumes fit into its free space,
+ * and further ones because most new collections stay small.  It always has at least LOCATION_SLOTS_MIN slots.  It also has that
+ * many free slots while it has LOCATION_SLOT_BYTES of room for each of its volumes.  However little is free, it keeps those free
+ * slots up to one volume for each LOCATION_SMALL_SLOT_BYTES of the disk's size, and at most LOCATION_SMALL_SLOTS_MAX volumes. */
 #define LOCATION_SLOTS_MIN 8u
 #define LOCATION_SLOT_BYTES (1ull << 30)
 #define LOCATION_SMALL_SLOT_BYTES (16u << 20)
@@ -69,7 +73,7 @@
 /* With -max 0, up to this many volumes whose blobs are all deleted take no slot. */
 #define LOCATION_EMPTIED_MAX 1024u
 
-/* How much free space a write must leave: see the table in location_reserve.c. */
+/* The classes of writes, by how much of the reserve each must leave free.  location/location_reserve.c has the amounts. */
 enum reserve_level { RESERVE_BLOB, RESERVE_CODED, RESERVE_NONE, RESERVE_LARGE, RESERVE_COPY, RESERVE_SMALL, RESERVE_LEVELS };
 
 /* The state of a directory's ballast, which location_ballast.c manages. */
@@ -77,19 +81,19 @@ struct ballast {
     pthread_mutex_t lock; /* guards the other fields and the file, so it is held over file calls and never taken on a loop */
     uint64_t bytes;       /* allocated to the file; 0 = there is no ballast */
     bool is_for_vacuum;   /* deletes have had their part, and only the part for vacuum remains */
-    uint32_t loans;       /* location_ballast_lend() */
+    uint32_t loans;       /* how many vacuums have borrowed space through location_ballast_lend() */
 };
 
 /* The free space that a directory shares with others, as location_space.c tracks it.  The first four fields are set before the
  * directory joins the store. */
 struct space_share {
-    char pool[256];    /* mount_pool_of() */
-    bool is_dataset;   /* of ZFS, whose size leaves out the other datasets of its pool */
-    uint32_t project;  /* whose quota limits the directory, or 0 */
+    char pool[256];    /* the name of the btrfs or ZFS pool that holds the directory, or "" */
+    bool is_dataset;   /* the directory is in a ZFS dataset, whose size leaves out the other datasets of its pool */
+    uint32_t project;  /* the id of the file system's project quota that limits the directory, or 0 */
     uint64_t space_id; /* the same for directories with the same free space; 0 for one that has never been started */
     _Atomic uint64_t stored_bytes, capacity_bytes, overcommitted_bytes; /* as of the last maintenance */
     _Atomic uint64_t unwritten_bytes;    /* preallocated for the volumes of all directories in this space */
-    _Atomic uint64_t counted_free_bytes; /* what was free when those were counted */
+    _Atomic uint64_t counted_free_bytes; /* the free space at the time when unwritten_bytes was counted */
 };
 
 struct disk_location {
@@ -98,20 +102,20 @@ struct disk_location {
     uint32_t index;
     char dir[VOLUME_PATH_MAX];      /* as opened, absolute */
     char dir_as_given[VOLUME_PATH_MAX];
-    char uuid[STORE_UUID_MAX];      /* vol_dir.uuid */
-    char placeholder_uuid[STORE_UUID_MAX]; /* is reported for the slot once the directory is released */
+    char uuid[STORE_UUID_MAX];      /* the directory's id, from its file vol_dir.uuid */
+    char placeholder_uuid[STORE_UUID_MAX]; /* the id that is reported in place of `uuid` once the directory is released */
     char disk_type[DISK_TYPE_NAME_MAX + 1];
     struct min_free min_free;
-    uint32_t disk;                  /* store_disk_of() */
+    uint32_t disk;                  /* a number for the device or pool, which directories on the same disk share */
     _Atomic(enum dir_state) state;
     atomic_bool awaited;
-    struct disk_location *former;   /* the directory that had this slot before; freed with the store */
-    struct volume **unlisted;       /* these four: store_directories.c */
+    struct disk_location *former;   /* the released directory that had this index before; freed with the store */
+    struct volume **unlisted;       /* the volumes that the thread `closer` closes when the directory is released */
     uint32_t unlisted_count;
     pthread_t closer;
     bool closer_started;
-    struct cluster_mark cluster;    /* under lock */
-    int dir_fd;                     /* O_PATH; identity: device and inode at opening */
+    struct cluster_mark cluster;    /* the cluster that the directory belongs to; under lock */
+    int dir_fd;                     /* opened with O_PATH; dev and ino are the directory's device and inode at that time */
     dev_t dev;
     ino_t ino;
     int lock_fd;                    /* holds the lock that keeps other processes out */
@@ -120,28 +124,28 @@ struct disk_location {
     uint32_t max_volumes;           /* the option -max; disk_location_max_volumes() has the effective number */
     bool max_volumes_auto;
     atomic_uint volume_count;
-    atomic_uint coded_count;        /* the coded volumes among them, as of the last maintenance; they take no slot */
-    atomic_uint emptied_count;      /* likewise, those of volume_is_emptied() */
+    atomic_uint coded_count;        /* how many of the volumes were erasure-coded at the last maintenance; they take no slot */
+    atomic_uint emptied_count;      /* how many of the volumes had only deleted blobs at the last maintenance */
     atomic_uint moves;              /* running moves from or to this directory: store_move.h */
     atomic_uint switches;           /* moves to it that can no longer be cancelled, and whose volume is not in the table yet */
     atomic_bool low_space, offline;
-    atomic_bool draining;           /* store_set_draining() */
-    atomic_bool has_abandoned;      /* store_quarantine() has given up a volume here that it could not rename */
-    _Atomic uint64_t full_below_bytes; /* the free space at which a write found no room, and a little more; 0 = none did */
+    atomic_bool draining;           /* the leader is moving all volumes off this directory, so it has no free slots */
+    atomic_bool has_abandoned;      /* store_quarantine() has stopped serving a volume here, but could not rename its files */
+    _Atomic uint64_t full_below_bytes; /* a little more than was free when a write last found no room; 0 = no write did */
     struct disk_monitor *monitor;
     atomic_bool monitored;          /* the monitor's threads run, which they do only in a server */
-    pthread_cond_t call_done;       /* these three: location_guard.c, under lock */
+    pthread_cond_t call_done;       /* with the counters below, tracks the jobs of disk_location_run(); under lock */
     uint32_t calls, abandoned_calls, abandoned_ordered_calls;
     atomic_bool maintaining;        /* a round of store_maintain() is under way here */
     uint32_t checkpoint_next;       /* the volume at which the next round begins to write checkpoints */
     atomic_bool writing_cluster;
-    atomic_bool journal_names_saved;  /* location_journals.c */
-    pthread_mutex_t names_lock;       /* held while those names are saved; guards the next two */
-    char s3_collection[COLLECTION_NAME_MAX + 1]; /* for the expiry of the trash; "" if there is none */
+    atomic_bool journal_names_saved;  /* dfs.collections has the current names of the gateways' collections */
+    pthread_mutex_t names_lock;       /* held while those names are saved; guards s3_collection and fs_collection */
+    char s3_collection[COLLECTION_NAME_MAX + 1]; /* its trash expires sooner than that of others; "" if there is none */
     char fs_collection[COLLECTION_NAME_MAX + 1];
-    uint64_t credit_bytes[RESERVE_LEVELS]; /* the writer may admit so much before it asks for the free space again */
+    uint64_t credit_bytes[RESERVE_LEVELS]; /* bytes that the writer may admit before it checks the free space again */
 
-    struct work_pool *readers;      /* cold reads, staging files, gzip */
+    struct work_pool *readers;      /* threads for uncached reads, temporary files of uploads, and gzip */
     struct work_pool *syncers;      /* fdatasync of a batch's files side by side */
     struct work_pool *maintenance;  /* one thread that closes generations and rebuilds maps */
     struct append_queue *appends;   /* the writer thread */
@@ -149,8 +153,8 @@ struct disk_location {
     struct writeback *writeback;
     struct disk_queue read_queue, upload_queues[WRITEBACK_LANES];
     struct tenant_load *tenants;
-    struct shard_dir *shards;       /* location/shard_dir.h */
-    struct journal_serial *serial;  /* journal_serial.h; NULL in a data directory */
+    struct shard_dir *shards;       /* the erasure-coding shards in this directory */
+    struct journal_serial *serial;  /* detects that a -journalDir has lost writes; NULL in a data directory */
     pthread_t loader;
     bool loader_started;
     pthread_mutex_t lock;           /* guards `space`, its age, and the fields marked "under lock" */
@@ -158,28 +162,28 @@ struct disk_location {
     uint64_t space_at_ms;           /* 0 = never */
     struct space_share share;
     struct ballast ballast;
-    _Atomic uint64_t garbage_bytes;                     /* store_note_garbage() */
-    _Atomic uint64_t quarantine_bytes, redundant_bytes; /* store_note_quarantine() */
-    _Atomic uint64_t requested_bytes;                   /* store_request_room() */
+    _Atomic uint64_t garbage_bytes;                     /* space of dead records that can be freed when it is needed */
+    _Atomic uint64_t quarantine_bytes, redundant_bytes; /* space of replicas that were set aside: store_note_quarantine() */
+    _Atomic uint64_t requested_bytes;                   /* room that store_request_room() has asked this directory to make */
     atomic_bool request_keeps_undo;
     _Atomic uint64_t delete_rejected_ms; /* when a delete last found no space; 0 = never */
     _Atomic uint64_t grown_bytes;   /* appended outside of what was preallocated, since the last check */
     atomic_bool no_room_told;       /* "no room to preallocate" was logged, which happens only once */
     uint32_t identity_cursor;       /* the next volume whose file the periodic check examines */
     _Atomic uint64_t loaded, to_load;
-    atomic_bool has_load_requests;  /* a volume has become is_requested since the loader last looked */
-    _Atomic uint64_t upload_wait_ns; /* in upload_queues, summed since start */
+    atomic_bool has_load_requests;  /* a client has asked for an unopened volume since the loader last looked */
+    _Atomic uint64_t upload_wait_ns; /* the time that uploads have waited in upload_queues, summed since start */
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
-    _Atomic uint64_t zeroed_bytes;  /* written ahead of the data, since start */
+    _Atomic uint64_t zeroed_bytes;  /* zeros written ahead of the volumes' data, since start */
     _Atomic uint64_t lone_flushes;  /* slow flushes that the writer made itself, since start */
     struct metric_histogram read_seconds, queue_seconds;
-    _Atomic uint64_t suspicions; /* store_bad_read_count() */
-    atomic_bool has_trash;       /* these five: location/trash_dir.h */
+    _Atomic uint64_t suspicions; /* how often a reader has found a corrupt or unreadable record here */
+    atomic_bool has_trash;       /* this and the next four fields are the state of the trash: location/trash_dir.h */
     _Atomic uint64_t trash_bytes, trash_losses;
     struct disk_location *next_trash;
     struct trash_guard trash_guard;
-    pthread_mutex_t arrival_lock;   /* keeps a second arrival of a volume from starting between the renames of the first */
-    pthread_mutex_t deferred_lock;  /* held for each step of vacuum/deferred_copy.c; taken before all other locks */
+    pthread_mutex_t arrival_lock;   /* held while a received volume's files are renamed, so that no second copy starts meanwhile */
+    pthread_mutex_t deferred_lock;  /* held for each copy step of an in-place vacuum; taken before all other locks */
     atomic_bool has_deferred;       /* an in-place vacuum waits for store_vacuum_resume() */
     pthread_mutex_t vif_lock;       /* held while a .vif in this directory, or the read-only mark in one, is changed */
 };
@@ -190,7 +194,7 @@ struct disk_location {
 uint32_t disk_location_free_slots(struct disk_location *loc);
 /* Returns the number of slots, which follows from -max or the free space, and from the limit on open files. */
 uint32_t disk_location_max_volumes(struct disk_location *loc);
-/* Returns whether emptied volumes take slots here, so that removing one would free a slot. */
+/* Returns whether volumes whose blobs are all deleted take slots here, so that removing one would free a slot. */
 bool disk_location_counts_emptied(struct disk_location *loc);
 /* Returns the free and total bytes, which are at most LOCATION_SPACE_AGE_MS old.  A loop never asks the file system, so it gets the
  * cached figures whatever their age. */
@@ -203,7 +207,7 @@ void disk_location_found_full(struct disk_location *loc);
 /* Checks that the path still leads to the directory that was opened, and otherwise returns DFS_EUNAVAILABLE.  Nothing may be
  * created then, because an unmounted disk leaves an empty directory behind. */
 int disk_location_verify(struct disk_location *loc);
-/* Formats the path of the file `name` in the directory.  DFS_ETOOBIG.  Any thread. */
+/* Formats the path of the file `name` in the directory.  Returns DFS_ETOOBIG if the path does not fit.  Any thread. */
 int disk_location_path(const struct disk_location *loc, const char *name, char out[VOLUME_PATH_MAX]);
 /* Returns the width of the index offsets for a new volume: 4 if the directory has volumes and all of them have 4-byte offsets, and
  * otherwise what the store's options say. */
@@ -232,9 +236,11 @@ void disk_location_join_calls(struct disk_location *loc);
 /* ---- location_open.c ---- */
 /* Opens a directory: creates it if necessary, locks it, reads or creates its id in vol_dir.uuid, and checks its identity. */
 int disk_location_open(struct store *store, const struct dir_spec *spec, struct disk_location **out, char why[DIR_WHY_MAX]);
-/* Starts the threads of an open directory that is about to take that slot, and checks its space.  A failure is logged. */
+/* Starts the threads of an open directory that is about to take that index in the store, and checks its space.  A failure is
+ * logged. */
 int disk_location_start(struct disk_location *loc, uint32_t index);
-/* Creates the placeholder for a directory with that id which was released before the start.  Touches no file.  DFS_ENOMEM. */
+/* Creates the placeholder for a directory with that id which was released before the start.  Touches no file.  Returns 0 or
+ * DFS_ENOMEM. */
 int disk_location_new_released(struct store *store, const struct dir_spec *spec, uint32_t index, const char *uuid,
                                struct disk_location **out);
 /* Waits for the loader, and ends the writer. */
@@ -242,21 +248,24 @@ void disk_location_stop(struct disk_location *loc);
 void disk_location_free(struct disk_location *loc);
 
 /* ---- location_queues.c; any thread ---- */
-/* Creates the fair queues and the counters of tenants.  After DFS_ENOMEM there is nothing to release. */
+/* Creates the queues in which reads and uploads wait for the disk, and the counters of each tenant's load.  After DFS_ENOMEM there
+ * is nothing to release. */
 int location_queues_init(struct disk_location *loc);
 /* Call disk_queue_drain() and disk_queue_release() for each queue of the directory. */
 void location_queues_drain(struct disk_location *loc);
 void location_queues_release(struct disk_location *loc);
-/* Returns the number of uploads that wait for their turns. */
+/* Returns the number of uploads that wait in upload_queues for their share of the disk. */
 uint32_t location_queued_uploads(struct disk_location *loc);
-/* Returns the tenant id of the volume's collection, which is the tenant of requests that name none. */
+/* Returns the tenant id of the volume's collection.  A *tenant* is a source of load that gets an equal share of a busy disk.  A
+ * request that names no tenant is charged to this one. */
 uint64_t volume_tenant_id(const struct volume *v);
 
 /* ---- location_list.c ---- */
 /* Adds a volume in the state VOLUME_LOADING to the store for each .dat in the directory.  Also cleans up the vacuums that a crash
  * interrupted (vacuum/vacuum.h). */
 int disk_location_list(struct disk_location *loc);
-/* Adds the volume with that id to the store, if the directory has its .dat.  *out gets a reference.  DFS_ENOTFOUND, DFS_EEXIST. */
+/* Adds the volume with that id to the store, if the directory has its .dat.  *out gets a reference.  Returns DFS_ENOTFOUND without
+ * a .dat, and DFS_EEXIST if the id is in use. */
 int disk_location_add(struct disk_location *loc, uint32_t id, struct volume **out);
 
 /* ---- location_check.c ---- */
@@ -276,14 +285,14 @@ void location_cluster_read(struct disk_location *loc);
 bool location_cluster_correct_uuid(const char *dir, char uuid[UUID_BYTES]);
 
 /* ---- location_reserve.c ---- */
-/* Returns the directory's -minFreeSpace, with the space that a re-encode of the disk's largest shards needs now.  Any thread; no
- * I/O. */
+/* Returns the free space that the directory must keep: its -minFreeSpace, and what it now takes to encode the disk's largest
+ * erasure-coded shards again.  Any thread; no I/O. */
 struct min_free disk_location_min_free(const struct disk_location *loc);
 /* Decides whether a record of `bytes` may be appended to a volume with that role, after unwritten_bytes that were admitted before.
  * Evicts trash if necessary. Returns 0 or DFS_ENOSPC. Writer thread. */
 int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
                            struct reserve_claim claim);
-/* Decides likewise whether `bytes` may be added to a staging file.  Never on a loop. */
+/* Decides whether `bytes` may be added to the temporary file of an upload.  Returns 0 or DFS_ENOSPC.  Never on a loop. */
 int location_reserve_admit_staging(struct disk_location *loc, uint64_t bytes);
 
 /* ---- location_ballast.c ---- */
@@ -297,14 +306,14 @@ void location_ballast_adopt(struct disk_location *loc);
 void location_ballast_setup(struct disk_location *loc, uint64_t free_bytes);
 /* Releases all but the part that is kept for vacuum, after a delete has found the disk full. Never on a loop. */
 void location_ballast_release_for_deletes(struct disk_location *loc);
-/* Releases missing_bytes or more of the ballast for a vacuum, as far as there is any.  Returns true if that includes the part for
- * vacuum.  Until location_ballast_take_back(), deletes of blobs are then rejected while they could take that space.  Never on a
- * loop. */
+/* Lends space to a vacuum by releasing at least missing_bytes of the ballast, or all that is left.  Returns true if that includes
+ * the part that is kept for vacuum.  In that case, deletes of blobs that could take the lent space are rejected until
+ * location_ballast_take_back().  Never on a loop. */
 bool location_ballast_lend(struct disk_location *loc, uint64_t missing_bytes);
 /* Ends a loan of location_ballast_lend(), and allocates the part for vacuum again if there is room.  Never on a loop. */
 void location_ballast_take_back(struct disk_location *loc);
-/* Allocates the part for vacuum again in a directory that is low on space, if that part is gone and no vacuum needs the space.
- * Maintenance. */
+/* Allocates the ballast's part for vacuum again in a directory that is low on space, if that part is gone and no vacuum needs the
+ * space.  Maintenance calls it. */
 void location_ballast_review(struct disk_location *loc);
 /* Returns DFS_ENOSPC if a tombstone could take the space that a vacuum was lent, or else 0. Writer thread. */
 int location_ballast_admit_delete(struct disk_location *loc);

@@ -1,5 +1,6 @@
 /* Writes, reads and removes B.unflushed, the marker file that records a failed flush of a volume (flush_mark.h). The file has one
- * line of text: the length of the .dat that the last checkpoint covered, and the reason. */
+ * line of text: the length of the data file (.dat) that was last recorded as intact on the disk, and the reason for the failure. B
+ * is the volume's base name. */
 #include "volume/engine/core/flush_mark.h"
 
 #include <errno.h>
@@ -38,7 +39,8 @@ static void write_mark(const struct volume *v, const char *reason)
 
 void volume_flush_failed(struct volume *v, const char *reason_fmt, ...)
 {
-    /* The page cache holds data that the disk lacks. Only reopening the volume shows whether the disk accepts it now. */
+    /* The advice is not to reboot, because the page cache holds data that the disk lacks. A restart of the server reopens the
+     * volume, and only that shows whether the disk accepts the data now. */
     static const char todo[] = "; check the disk, then restart this server, not the machine";
     unsigned bits = atomic_load(&v->no_write);
     bool known = (bits & VOLUME_FLUSH_FAILED) != 0;

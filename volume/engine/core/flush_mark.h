@@ -1,9 +1,10 @@
-/* The marker file B.unflushed records that a flush of the volume's files has failed.
+/* The marker file B.unflushed, where B is a volume's base name, records that a flush of the volume's files has failed.
  *
- * After a failed write-back the kernel keeps the pages and marks them clean. Reads return what was written and fsync succeeds,
- * but a power failure or memory pressure brings back the older contents of the disk. The kernel reports the error only once, to
- * a process that may exit at any moment. The marker therefore records it, with the offset from which data may be affected. If
- * even the marker cannot be written, the missing checkpoint has the same effect (load_flush.c). */
+ * After a failed write-back the kernel keeps the pages and marks them clean. Reads return what was written and fsync succeeds, but
+ * a power failure or memory pressure brings back the older contents of the disk. The kernel reports the error only once, to a
+ * process that may exit at any moment. The marker therefore records it, with the offset from which data may be affected. That
+ * offset comes from the *checkpoint*, the file that says how much of the volume is intact on the disk. If even the marker cannot be
+ * written, the next start still distrusts the data, because no checkpoint covers it (load_flush.c). */
 #ifndef DFS_VOLUME_ENGINE_CORE_FLUSH_MARK_H
 #define DFS_VOLUME_ENGINE_CORE_FLUSH_MARK_H
 

@@ -1,4 +1,5 @@
-/* Tracks and maps the often-read windows of .dat files (hot_windows.h), in one set-associative table for the whole process.
+/* Tracks and maps the often-read windows of .dat files (hot_windows.h), in one set-associative table for the whole process.  A
+ * *window* is an aligned range of HOT_WINDOW_BYTES in a volume's data file.  A periodic *sweep* clears the entries of idle windows.
  *
  * An entry first only counts the bytes that were copied from its window, and gets a mapping when they reach HOT_BYTES.  A mapped
  * window keeps its entry while it is used, so a working set that exceeds the table causes no stream of mmap() and munmap().  Each
@@ -25,11 +26,11 @@
 #define LINE_BYTES    64
 
 struct window {
-    const struct volume_gen *gen; /* NULL: the place is free */
-    uint64_t start;               /* in the file */
-    uint32_t copied_bytes;        /* since the last sweep, until it is mapped */
-    char *mapping;                /* or NULL */
-    atomic_bool is_used;          /* since the last sweep */
+    const struct volume_gen *gen; /* the open data file that the window is in; NULL if the entry is free */
+    uint64_t start;               /* the window's offset in the file */
+    uint32_t copied_bytes;        /* read from the window since the last sweep; counted only until it is mapped */
+    char *mapping;                /* NULL while the window is not mapped */
+    atomic_bool is_used;          /* the window was mapped or inspected since the last sweep */
 };
 
 struct window_set {
@@ -38,7 +39,7 @@ struct window_set {
 };
 
 static struct window_set sets[SETS] = {[0 ... SETS - 1].lock = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP};
-static _Atomic uint64_t covered_bytes; /* by the mapped windows */
+static _Atomic uint64_t covered_bytes; /* the total size of the mapped windows */
 
 static uint64_t start_of(uint64_t pos)
 {

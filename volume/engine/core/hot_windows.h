@@ -5,7 +5,8 @@
  * two sweeps.  Mapped pages count in the resident size of the process, and the kernel does not drop them on request.  So the
  * windows of all files together have a limit, which is at most 1 GiB, and a periodic *sweep* unmaps those that are idle.
  *
- * No read depends on a window: whenever one declines, the caller copies.  Any thread, except where loops are excluded. */
+ * No read depends on a window: if hot_windows_inspect() returns false, the caller reads the bytes in the usual way.  Any thread may
+ * call these functions, except that an event loop must not call hot_windows_sweep(). */
 #ifndef DFS_VOLUME_ENGINE_CORE_HOT_WINDOWS_H
 #define DFS_VOLUME_ENGINE_CORE_HOT_WINDOWS_H
 
@@ -14,7 +15,7 @@
 #include "net/sys/bus_guard.h"
 
 #define HOT_WINDOW_BYTES    (4u << 20)
-#define HOT_RANGE_BYTES_MAX (256u << 10) /* the longest range of one inspection */
+#define HOT_RANGE_BYTES_MAX (256u << 10) /* the longest range that hot_windows_inspect() accepts */
 
 struct volume_gen;
 

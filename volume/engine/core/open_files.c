@@ -1,7 +1,8 @@
 /* Derives from RLIMIT_NOFILE which volumes keep their files open, and how many can have a leveldb map (open_files.h).
  *
  * Nothing here counts the open descriptors.  The kernel always returns the lowest free one, so the number of a new descriptor shows
- * how many are in use. */
+ * how many are in use.  When descriptors are short, further files go to the *file cache*, which closes and reopens them as needed.
+ * A volume's *map* is its index from keys to records, which is in memory or in a leveldb. */
 #include "volume/engine/core/open_files.h"
 
 #include <fcntl.h>
@@ -19,9 +20,10 @@
 #define FILES_PER_LEVELDB 4u
 /* New volumes leave this many descriptors for connections, direct writes, the tables of leveldb and background work. */
 #define CLIENT_FILES_MIN  128u
-/* A server is also at risk if its volumes leave less than this fraction (1/n) of a high limit. */
+/* The shortage is critical if the volumes leave less than this fraction (1/n) of the limit, or less than CLIENT_FILES_MIN. */
 #define CLIENT_DIVISOR    16u
-/* A start leaves this many descriptors, so that the server can report the problem and serve its other volumes. */
+/* A starting server opens no further volume when only this many descriptors are left, so that it can still report the problem and
+ * serve the volumes that are open. */
 #define SPARE_FILES       32u
 /* The file cache gets this fraction (1/n) of the limit.  Volumes do not use the cache while they need fewer descriptors than
  * that. */

@@ -12,18 +12,18 @@ struct store;
 struct volume_gen;
 
 struct open_files {
-    uint64_t limit;       /* on the descriptors of the process */
-    uint64_t volumes;     /* in all directories */
-    uint64_t volumes_max; /* from this number on, no directory has a free slot; UINT32_MAX without leveldb */
+    uint64_t limit;       /* the process's limit on open files */
+    uint64_t volumes;     /* the number of volumes in all directories */
+    uint64_t volumes_max; /* with this many volumes, no further one is created; UINT32_MAX without leveldb */
     bool is_tight;        /* the volumes need half of the limit */
-    bool is_critical;     /* they leave too few descriptors for clients */
-    uint64_t advised;     /* a limit that leaves room for growth */
+    bool is_critical;     /* the volumes have leveldb maps, and leave too few descriptors for clients */
+    uint64_t advised;     /* the limit to recommend to the operator, which leaves room for more volumes */
 };
 
 /* Returns how the store's volumes stand against the limit.  Does not block. */
 struct open_files open_files_of(struct store *s);
-/* If descriptors are short, hands the .dat of a generation that is about to be published, and its volume's .idx, to the file
- * cache (net/sys/file_cache.h).  Loader or writer thread. */
+/* If descriptors are short, hands g's data file (.dat) and its volume's index (.idx) to the file cache.  Call it before readers can
+ * see g, on the thread that loads or writes the volume. */
 void open_files_cache_if_short(struct volume_gen *g);
 /* Returns whether the volume's present files are handles of the file cache.  Does not block. */
 bool open_files_are_cached(struct store *s, uint32_t volume_id);

@@ -1,5 +1,8 @@
 /* Sets up the state that a store shares with its directories, and delivers change notifications to loops.
  *
+ * Event loops read the store without a lock, so the *epoch* (base/epoch.h) frees an old object only after each loop has taken a
+ * *step*, one pass over its events. A *nudge* wakes an idle loop so that it takes one.
+ *
  * Both a nudge and a notification are a message that is embedded in its receiver. A flag says whether the message is in the loop's
  * queue, so it is posted at most once at a time, and posting never allocates or fails. */
 #include "volume/engine/core/store_shared.h"

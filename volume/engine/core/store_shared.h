@@ -2,7 +2,10 @@
  *
  * The options travel down through this struct, and notifications travel up: any layer calls shared_changed(), and the server's
  * watchers then run on their event loops. The struct also has the store's epoch (base/epoch.h), which frees the memory that loops
- * read without a lock. It does not depend on directories or volumes, so every part of the engine may use it. */
+ * read without a lock. It does not depend on directories or volumes, so every part of the engine may use it.
+ *
+ * An object that is no longer reachable is *retired*. The epoch frees it once each loop has taken a *step*, one pass over its
+ * events. */
 #ifndef DFS_VOLUME_ENGINE_CORE_STORE_SHARED_H
 #define DFS_VOLUME_ENGINE_CORE_STORE_SHARED_H
 
@@ -19,7 +22,7 @@
 #define STORE_LOOPS_MAX (EPOCH_THREADS_MAX)
 #define STORE_WATCHERS_MAX 4
 
-/* An event loop that reads and writes needles, and therefore takes part in the epoch. */
+/* An event loop that reads and writes records, and therefore takes part in the epoch. */
 struct store_loop {
     struct loop *loop;
     struct epoch_slot *slot;
@@ -37,13 +40,13 @@ struct store_watcher {
 };
 
 struct store_shared {
-    struct store_options options; /* fixed */
-    struct shard_source shard_source; /* fixed once volumes are loaded; zeros if there is none */
+    struct store_options options; /* constant after shared_init() */
+    struct shard_source shard_source; /* constant once volumes are loaded; zeroed if the store has no source of shards */
     struct epoch *epoch;
     _Atomic uint64_t size_limit_bytes;
     atomic_bool preallocates;
     atomic_bool stopping;
-    pthread_mutex_t preallocating; /* never held together with another lock: see preallocate.c */
+    pthread_mutex_t preallocating; /* serializes the preallocation of disk space; never held together with another lock */
     struct write_cache write_cache;
 
     /* Private. These arrays only grow, and are read without the lock. */
@@ -66,7 +69,8 @@ static inline uint64_t shared_size_limit(const struct store_shared *s)
     return atomic_load_explicit(&s->size_limit_bytes, memory_order_relaxed);
 }
 
-/* Registers the loop with the epoch. Call it on the loop's own thread. DFS_ENOMEM; DFS_ENOSPC: there are too many loops. */
+/* Registers the loop with the epoch. Call it on the loop's own thread. Returns 0, DFS_ENOMEM, or DFS_ENOSPC if there are too many
+ * loops. */
 int shared_attach_loop(struct store_shared *s, struct loop *loop);
 /* Makes every attached loop take a step soon, so that an idle loop does not keep retired objects from being freed. Any thread. */
 void shared_nudge_loops(struct store_shared *s);

@@ -1,4 +1,5 @@
-/* Allocates and frees the memory that a generation keeps for its version table (version_state.h). */
+/* Allocates and frees the in-memory state of a volume's version table, the file that caches the cookie, checksum and time of each
+ * record (version_state.h). */
 #include "volume/engine/core/version_state.h"
 
 #include <stdlib.h>

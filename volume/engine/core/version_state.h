@@ -1,4 +1,4 @@
-/* The memory that one generation of a volume keeps for its version table.
+/* The in-memory state of a volume's version table.  It belongs to a *generation*: the volume's open data file (.dat) and its map.
  *
  * That table is a side file which caches the cookie, checksum and time of each record.  Only files/version_table.c uses these
  * fields.  They are defined in this lower layer because the generation allocates and frees them.  Any thread. */
@@ -9,12 +9,12 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* Whether the file has been checked against this generation's .dat, and with which result. */
+/* Whether the table's file has been checked against this generation's .dat, and whether it was found to describe that .dat. */
 enum trust { TRUST_UNKNOWN, TRUST_GIVEN, TRUST_DENIED };
 
 struct version_table {
-    _Atomic(enum trust) trust; /* only the writer changes the file, and only after it has settled this */
-    pthread_mutex_t lock;      /* for the next two, which only the writer changes; never held over a file call */
+    _Atomic(enum trust) trust; /* only the writer thread changes the file, and only once this is no longer TRUST_UNKNOWN */
+    pthread_mutex_t lock;      /* guards pending and pending_count, which only the writer changes; never held over a file call */
     uint8_t *pending;          /* a page of entries that are not in the file yet, or NULL */
     uint32_t pending_count;
 };

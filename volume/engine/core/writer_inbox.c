@@ -2,7 +2,8 @@
  *
  * The inbox is a lock-free stack. Senders push onto it, and the writer takes the whole stack at once and reverses it into the order
  * of arrival. The mutex serves only for sleeping, so a sender takes no lock while the writer is busy. A sender that waits for its
- * command wraps it in another one, which signals the sender after it has run. */
+ * command wraps it in another one, which signals the sender after it has run. A *loop* is a thread that serves requests, and a
+ * *step* is one pass over its ready events. The *roll call* is the watchdog that detects stuck threads (net/sys/roll_call.h). */
 #include "volume/engine/core/writer_inbox.h"
 
 #include <pthread.h>
@@ -19,14 +20,15 @@
 #include "net/sys/thread.h"
 #include "volume/engine/core/disk_location.h"
 
-/* This many loops wake the writer once per step for their small writes; further loops wake it for each write. */
+/* The event loops with an index below this have a waker, and wake the writer once per step. Any further loop wakes it for each
+ * write. */
 #define WAKERS_MAX 64u
 
 /* A message from a loop to itself, which wakes the writer at the end of the loop's step. */
 struct waker {
     struct loop_msg msg;
     struct writer_inbox *inbox;
-    bool posted; /* used only by that loop */
+    bool posted; /* `msg` is in the loop's queue; only that loop uses the flag */
 };
 
 struct writer_inbox {
@@ -36,11 +38,11 @@ struct writer_inbox {
     pthread_mutex_t lock; /* for sleeping only */
     pthread_cond_t wake;
     struct roll_member roll;
-    struct disk_location *location; /* of the roll call */
+    struct disk_location *location; /* the writer's directory, whose disk waits_for_disk() examines */
     struct waker wakers[WAKERS_MAX];
 };
 
-/* The inbox whose writer the calling thread is, or NULL. */
+/* On a writer thread, this points to that thread's inbox. On all other threads it is NULL. */
 static thread_local const struct writer_inbox *claimed;
 
 int writer_inbox_new(struct writer_inbox **out)
@@ -83,7 +85,8 @@ static void wake(struct writer_inbox *in)
 {
     if (!atomic_load(&in->sleeping))
         return;
-    /* Taking the lock orders this after a check of the inbox in progress. Signalling after the unlock spares the writer a wait. */
+    /* Taking the lock waits until a writer that is checking the inbox has gone to sleep, so that it cannot miss the signal. The
+     * signal comes after the unlock, so that the woken writer does not wait for the lock. */
     pthread_mutex_lock(&in->lock);
     pthread_mutex_unlock(&in->lock);
     pthread_cond_signal(&in->wake);
@@ -160,7 +163,7 @@ void writer_run(struct writer_inbox *in, struct writer_cmd *cmd)
         cmd->run(cmd);
         return;
     }
-    CHECK(claimed != in); /* it would wait for itself */
+    CHECK(claimed != in); /* the writer thread would wait for itself */
     writer_post(in, &wait.cmd);
     pthread_mutex_lock(&wait.lock);
     while (!wait.done)
@@ -283,8 +286,8 @@ void writer_inbox_claim(const struct writer_inbox *in)
     claimed = in;
 }
 
-/* Tells the roll call whether a writer that takes no commands is excused, because it is awake and its disk is slow or
- * unmonitored. */
+/* The roll call asks this about a writer that has stopped taking commands. Returns true if the disk may be the cause, so that the
+ * writer does not count as stuck: the writer is awake, and its disk is slow or is not monitored. */
 static bool waits_for_disk(struct roll_member *m)
 {
     struct writer_inbox *in = CONTAINER_OF(m, struct writer_inbox, roll);

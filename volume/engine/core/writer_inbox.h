@@ -20,22 +20,23 @@
 struct disk_location;
 struct writer_inbox;
 
-/* Creates an empty inbox. DFS_ENOMEM. */
+/* Creates an empty inbox. Returns 0 or DFS_ENOMEM. */
 int writer_inbox_new(struct writer_inbox **out);
 void writer_inbox_free(struct writer_inbox *in); /* NULL is fine */
 
 /* ---- senders ---- */
 /* Passes ownership of cmd to the writer, which may free it before the call returns. Any thread; never blocks. */
 void writer_post(struct writer_inbox *in, struct writer_cmd *cmd);
-/* Like writer_post(), but a loop wakes the writer only at the end of its step, so that the writes of one step can share a batch. */
+/* Like writer_post(), but an event loop wakes the writer only after it has handled all its ready events, so that the writes from
+ * those events can be appended together. */
 void writer_post_after_step(struct writer_inbox *in, struct writer_cmd *cmd);
 /* Runs cmd->run on the writer thread, and waits for it. A loop or the writer itself must not call this. Once the inbox is closed,
  * the command runs on the calling thread. */
 void writer_run(struct writer_inbox *in, struct writer_cmd *cmd);
 /* Runs fn(v, arg) like writer_run(), after the commands that are queued for v, and returns its result. */
 int volume_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg);
-/* Like volume_on_writer(), for a thread that also serves other disks and so must not wait for one that hangs. DFS_EUNAVAILABLE: the
- * disk hangs, and fn was not called. DFS_ENOMEM. */
+/* Like volume_on_writer(), for a thread that also serves other disks and so must not wait for one that hangs. Returns the result of
+ * fn. If fn was not called, returns DFS_EUNAVAILABLE because the disk hangs, or DFS_ENOMEM. */
 int volume_try_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg);
 
 /* ---- the writer ---- */

@@ -1,7 +1,10 @@
-/* Encodes the persistent part of a replica's digest state (digest_state.h). Pure.
+/* Encodes the part of a replica's digest state that survives a restart (digest_state.h). These functions do no I/O. The *digest* is
+ * the sum of the hashes of the live records, and is also kept for each *bucket* of keys. Replicas compare it as of a time, the
+ * *watermark*, which is *agreed* once all had the same digest for it.
  *
- * That part follows the checkpoint in the volume's file B.ckp, and describes the index entries that the checkpoint covers. It
- * spares a start from reading every record to compute the digest again. */
+ * The volume's .ckp file begins with the *checkpoint*, which says how much of the volume is intact on the disk. This part follows
+ * it, and describes the index entries that the checkpoint covers. It spares a start from reading every record to compute the digest
+ * again. */
 #ifndef DFS_VOLUME_ENGINE_DIGEST_DIGEST_FILE_H
 #define DFS_VOLUME_ENGINE_DIGEST_DIGEST_FILE_H
 
@@ -15,19 +18,19 @@
 
 /* The fields of the digest state that survive a restart. */
 struct digest_persistent {
-    uint64_t newest_ns, agreed_ns, forgot_ns; /* as in replica_facts */
-    uint64_t inherited_ns;                    /* as in replica_facts */
+    uint64_t newest_ns, agreed_ns, forgot_ns; /* latest version; agreed watermark; no later record of a delete was dropped */
+    uint64_t inherited_ns;                    /* earlier records are hashed without their size and exact time */
     uint64_t awaited_ns;                      /* the agreed watermark when `awaiting` was set */
-    bool awaiting; /* a peer is offline: replica_guard.awaits */
+    bool awaiting; /* another replica is offline, so the records of deletes that it may lack are kept */
     bool summed; /* the digest is known; if false, the buckets hold only the changes */
     bool in_order;  /* no entry has ever arrived after one with a later time; false if that is unknown */
-    bool converted; /* a conversion has reordered the entries before the first mark */
+    bool converted; /* a change to or from erasure coding has reordered the index entries before the first of `marks` */
     struct time_marks marks;
     uint64_t buckets[DIGEST_BUCKETS];
     struct meta_sums meta_sums;
 };
 
-/* Identifies the .idx of a vacuum that is about to replace the volume's. The saved times are valid for that .idx too. */
+/* Identifies the new index (.idx) with which a vacuum is about to replace the volume's. The saved times are valid for it too. */
 struct digest_successor {
     bool named;
     uint32_t idx_crc;
@@ -38,7 +41,8 @@ struct digest_successor {
 struct digest_file {
     struct digest_persistent kept;
     uint64_t closed_ns, live_count;
-    uint32_t end_crc; /* of the last bytes of the .dat that the checkpoint covers: equal entries do not prove equal records */
+    /* CRC of the last bytes of the .dat that the checkpoint covers, because equal indexes do not prove equal records. */
+    uint32_t end_crc;
     struct digest_successor successor;
 };
 

@@ -1,6 +1,7 @@
-/* Sums over the metadata that neither a record's checksum nor the digest covers: flags, name, MIME type, date, TTL and pairs.
- * Scrub uses them to detect changed metadata, and to tell which replica has the original. They are local to a replica, and never
- * compared with a peer's. Dead records stay in the sums, so an overwrite needs no extra read. Pure. */
+/* Sums over the metadata of records: flags, name, MIME type, date, TTL and pairs. Neither a record's checksum covers those, nor the
+ * digest by which replicas are compared. The background verification, the *scrub*, uses the sums to detect changed metadata, and to
+ * tell which replica has the original. There is one sum for each *bucket* of keys. The sums are local to a replica, and never
+ * compared with another's. Dead records stay in them, so an overwrite needs no extra read. These functions do no I/O. */
 #ifndef DFS_VOLUME_ENGINE_DIGEST_META_SUMS_H
 #define DFS_VOLUME_ENGINE_DIGEST_META_SUMS_H
 
@@ -11,8 +12,8 @@
 
 /* A zeroed struct describes an empty volume. */
 struct meta_sums {
-    uint64_t entry_count;      /* entries of the .idx */
-    uint64_t gap_from, gap_to; /* entries that the writer has not seen; excluded until scrub has read them */
+    uint64_t entry_count;      /* the number of entries in the volume's index (.idx) */
+    uint64_t gap_from, gap_to; /* the range of entries whose metadata is unknown; the sums lack them until scrub has read them */
     uint16_t sums[DIGEST_BUCKETS];
 };
 

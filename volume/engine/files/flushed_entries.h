@@ -1,11 +1,12 @@
-/* Records how much of a volume's .idx names only records that were flushed.  Beyond the checkpoint, only such an entry proves that
- * a missing record was acknowledged as durable (open/load_loss.c).
+/* Records how much of a volume's index (.idx) lists only records that were flushed.  A start needs this to tell lost data from an
+ * ordinary crash (open/load_loss.c).  The *checkpoint* says how much of the volume was intact when it was last saved.  If a later
+ * index entry has no record, only a note from this file proves that the record had been acknowledged as durable.
  *
  * The checkpoint cannot say this in advance.  After a crash, SeaweedFS or an earlier release may append to the volume without
  * flushing, and a power cut then leaves the same .dat and .idx as a loss does.  So the writer notes the length after each flush.
  *
- * The notes are kept in dfs.lock, which is open anyway, and whose content every other program ignores.  A volume's note is at (id
- * mod 16384) * 16, big-endian:
+ * The notes are kept in the data directory's lock file, dfs.lock, which is open anyway, and whose content every other program
+ * ignores.  A volume's note is at (id mod 16384) * 16, big-endian:
  *
  *   OFFSET SIZE MEANING
  *        0    8 the length of the .idx
@@ -25,8 +26,8 @@ struct flushed_entries {
     uint32_t idx_crc;
 };
 
-/* Notes the entries that the .idx has now, whose records must all have been flushed.  A failure costs only that evidence, and is
- * not reported.  Writer thread. */
+/* Notes the present length and CRC of the .idx.  All records that it lists must have been flushed.  A failure only leaves the note
+ * outdated, and is not reported.  Writer thread. */
 void flushed_entries_note(const struct volume *v);
 /* Returns the note, unverified, or zeros if it cannot be read.  Blocks; loader thread. */
 struct flushed_entries flushed_entries_read(const struct volume *v);

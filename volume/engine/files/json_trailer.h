@@ -1,15 +1,15 @@
 /* A checksum for a JSON file that other programs read and rewrite, in a last line of white space.
  *
- * SeaweedFS may reject a key that it does not know, and earlier releases of dfs would keep such a key when they change the others.
- * But every reader skips white space, and every writer drops it.  So a file has either a checksum that was computed for it, or
- * none.
+ * The checksum is not a key of the JSON, because SeaweedFS may reject a key that it does not know, and earlier releases of dfs
+ * would keep an outdated checksum when they change the other keys.  Every program skips white space when it reads, and drops it
+ * when it writes.  So a file has either a checksum that was computed for it, or none.
  *
  * The trailer is a line feed, a space for each 0 and a tab for each 1 of the following bytes, and another line feed:
  *
  *   a payload, whose length the kind of file decides
  *   the CRC-32C of the text before the trailer and of the payload, in 4 bytes, big-endian
  *
- * Pure; any thread. */
+ * These functions do no I/O, and any thread may call them. */
 #ifndef DFS_VOLUME_ENGINE_FILES_JSON_TRAILER_H
 #define DFS_VOLUME_ENGINE_FILES_JSON_TRAILER_H
 
@@ -27,7 +27,8 @@ enum json_integrity {
 
 /* Returns a malloc'd copy of `json` with its trailer, and sets *n to its length.  Returns NULL if memory is exhausted. */
 char *json_trailer_append(struct bytes json, struct bytes payload, size_t *n);
-/* Verifies the n bytes of a file, and corrects a flipped bit in place.  The payload is set with JSON_CORRECTED and JSON_INTACT. */
+/* Verifies the n bytes of a file, and corrects a flipped bit in place.  Fills `payload` only if the result is JSON_CORRECTED or
+ * JSON_INTACT. */
 enum json_integrity json_trailer_verify(char *file, size_t n, void *payload, size_t payload_bytes);
 
 #endif

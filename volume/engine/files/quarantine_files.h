@@ -11,22 +11,23 @@
 #define QUARANTINE_INFIX      ".aside-"
 #define QUARANTINE_PATH_BYTES (2 * VOLUME_PATH_MAX)
 
-/* Which files are renamed, and the time that goes into their new names. */
+/* Says which volume's files are renamed, and the time that goes into their new names. */
 struct renaming {
     struct disk_location *loc;
     uint32_t volume_id;
-    uint64_t second; /* of the wall clock; it is raised while a name is taken */
+    uint64_t second; /* the Unix time for SECOND in the new names; it is raised while such a name exists already */
 };
 
-/* Renames the .dat of a closed volume and flushes the directory.  The .idx, the .vif and the checkpoint follow, unless the store
- * has shards of the volume.  Returns 0 or the error of a file call. */
+/* Renames the .dat of a closed volume and flushes the directory.  Its .idx, .vif and .ckp are renamed next, unless the store has
+ * erasure-coded shards of the volume.  Returns 0 or the error of a file call. */
 int quarantine_rename_volume(struct renaming *m, const struct volume *v);
-/* Renames the files with that volume id in all directories, except for a .dat.  Does nothing while the volume is served or
- * store_has_unserved().  Returns 0, DFS_ENOMEM or the error of a file call. */
+/* Renames the files with that volume id in all directories, except for a .dat.  Does nothing while the volume is served, or is
+ * present but unmounted, erasure-coded or on a remote tier.  Returns 0, DFS_ENOMEM or the error of a file call. */
 int quarantine_rename_leftovers(struct store *s, struct renaming m);
 /* Quarantines all files with v's id in its directory, the .dat first. */
 int volume_quarantine_files(const struct volume *v);
-/* Quarantines one file of a volume that is not listed.  `second` is the wall clock, and the same for all its files. */
+/* Quarantines one file of a volume that is not in the store.  `second` is the Unix time for the new name, and must be the same for
+ * all files of the volume. */
 int disk_location_quarantine_file(struct disk_location *loc, const char *name, uint64_t second);
 
 #endif

@@ -10,10 +10,10 @@
 
 /* Rescans all directories for files with this id (0 = any). An unreadable directory keeps its previous results. Blocks. */
 void taken_ids_look(struct store *s, uint32_t id);
-/* Forgets the results for a directory that is released. Any thread. */
+/* Forgets the ids that were found in a directory which has been taken out of the store. Any thread. */
 void taken_ids_forget(struct store *s, uint32_t location_index);
 /* Checks that no directory has unserved files with that id. Such files hold somebody's data, so nothing is written beside them.
- * DFS_EEXIST, with the reason. */
+ * Returns 0, or DFS_EEXIST and sets `reason`. */
 int store_check_untaken(struct store *s, uint32_t id, char reason[256]);
 
 #endif

@@ -2,7 +2,11 @@
  *
  * A *run* copies the live records of a volume into new files, the *copy*, which then replace the old ones (vacuum/vacuum.h).
  * vacuum/vacuum_run.h has the steps of a run.  This part is in a lower layer, because closing a volume cancels its run and removes
- * a finished copy. */
+ * a finished copy.
+ *
+ * That replacement is the *swap*.  An *in-place* vacuum lacks the space for a copy, and *defers* copying the records until after
+ * the swap.  A *conversion* is a run that replaces records with *stubs*, which point into erasure-coded shards, or the reverse.
+ * The *digest* is the sum of the hashes of the live records, by which replicas are compared.  A *tombstone* records a delete. */
 #ifndef DFS_VOLUME_ENGINE_FILES_VACUUM_RESOURCES_H
 #define DFS_VOLUME_ENGINE_FILES_VACUUM_RESOURCES_H
 
@@ -30,15 +34,16 @@ struct late_index {
 
 struct vacuum {
     struct volume *volume;   /* a reference */
-    struct volume_gen *gen;  /* the generation that is copied; a reference */
-    enum vacuum_state state; /* writer thread */
-    uint64_t token;          /* chosen by the caller that started it; 0 = none was given */
+    struct volume_gen *gen;  /* the volume's data file and map that are copied; a reference */
+    enum vacuum_state state; /* only the writer thread uses it */
+    uint64_t token;          /* an id for the run, chosen by the caller that started it; 0 = none was given */
     atomic_bool cancel;
     struct epoch_slot *epoch;
     struct superblock sb; /* of the copy */
     bool ldb_other;       /* the volume's ldb_other at the start: which of its two directories a leveldb map is in */
 
-    /* The volume as the run last saw it on the writer thread.  dat_end_before is from the time before that. */
+    /* The ends of the .idx and the .dat, and the latest timestamp, as the run last read them on the writer thread.  dat_end_before
+     * is the value that dat_end had before that. */
     uint64_t idx_end, dat_end, dat_end_before;
     uint64_t newest_ns;
 
@@ -47,7 +52,7 @@ struct vacuum {
     uint64_t idx_done; /* the length of the old .idx whose entries are dealt with */
     uint8_t *rows_raw;
     struct idx_row *rows;
-    char *window; /* of the .dat */
+    char *window; /* buffers window_n bytes of the old .dat, from window_pos on */
     uint64_t window_pos;
     size_t window_n;
 
@@ -62,53 +67,54 @@ struct vacuum {
     size_t idx_buf_n;
     struct needle_map *map;
     bool map_in_folder;               /* the map is a leveldb, in the directory that the volume does not use */
-    struct needle_map *dropped;       /* expired needles that the old map still has, with their old offsets */
-    struct version_builder *versions; /* may be NULL */
+    struct needle_map *dropped;       /* expired records that the copy omits and the old map still has, with their old offsets */
+    struct version_builder *versions; /* builds the copy's cache of cookies, checksums and times; may be NULL */
     uint64_t corrupt;
 
     /* for an in-place vacuum */
-    struct deferred *deferred; /* NULL: every record is copied before the swap */
+    struct deferred *deferred; /* where the deferred records are in the old file; NULL if all are copied before the swap */
     bool defers;               /* the next record may be deferred */
     int deferred_map_fd;
     struct late_index late;
-    bool has_ballast; /* location_ballast_lend() */
+    bool has_ballast; /* the run has borrowed the directory's emergency space: location_ballast_lend() */
 
     /* for the digest state */
     struct version_reader reader;
-    bool frees_space;                 /* it is no conversion, and began while the directory was low on space */
-    uint64_t inherited_ns;            /* of the hashes in `expired` */
-    uint64_t keep_after_ns;           /* later tombstones and expired needles stay */
-    uint64_t forgot_ns;               /* no version that was left out is later */
-    struct time_marks marks;          /* the volume's at the start; each becomes the copy's when its entries are copied */
-    uint64_t rows_ns;                 /* none of the entries that are being copied is later */
-    uint64_t expired[DIGEST_BUCKETS]; /* the digest of `dropped` */
+    bool frees_space;                 /* the run is no conversion, and began while the directory was low on space */
+    uint64_t inherited_ns;            /* the inherited_ns with which version_hash() computed the hashes in `expired` */
+    uint64_t keep_after_ns;           /* tombstones and expired records after this time are kept in the copy */
+    uint64_t forgot_ns;               /* no record or tombstone that the copy omits is later than this */
+    struct time_marks marks;          /* the volume's index from times to .idx entries, adjusted to the copy as it grows */
+    uint64_t rows_ns;                 /* no index entry that is being copied has a later time than this */
+    uint64_t expired[DIGEST_BUCKETS]; /* the sums of the hashes of the records in `dropped`, by bucket of keys */
 
     /* for a conversion */
     const struct conversion *conversion; /* NULL: this is a plain vacuum */
-    uint64_t newest_stub_ns;             /* of the new table */
-    uint64_t saved_bytes;                /* by the new table: see struct volume_gen */
-    struct volume_gen *copy_gen;         /* these three: vacuum/convert_digest.h; it borrows dat_fd and deferred */
+    uint64_t newest_stub_ns;             /* the latest time of a stub in the copy */
+    uint64_t saved_bytes;                /* by how much the copy's stubs are shorter than their records */
+    struct volume_gen *copy_gen;         /* reads the copy for copy_digest; borrows dat_fd and deferred */
     struct version_reader copy_reader;
     uint64_t copy_digest[DIGEST_BUCKETS];
 
     int (*progress)(void *arg, uint64_t bytes);
     void *progress_arg;
     uint64_t bytes_per_s, paced_from_ns, paced_bytes;
-    bool hurry; /* writes are held: no pacing, no progress */
+    bool hurry; /* clients' writes wait for the run, so it ignores bytes_per_s and does not call progress() */
 };
 
-/* Allocates a run, which takes a reference to v.  DFS_ENOMEM, or the error of epoch_register(). */
+/* Allocates a run, which takes a reference to v.  Returns 0, DFS_ENOMEM or the error of epoch_register(). */
 int vacuum_run_new(struct volume *v, struct vacuum **out);
 /* Frees the run.  The files of the copy are closed, and left where they are. */
 void vacuum_run_free(struct vacuum *r);
 /* Makes r, or NULL, the volume's run.  Writer thread. */
 void vacuum_attach(struct volume *v, struct vacuum *r);
-/* Waits a moment for the readers of v's earlier generations, because an old .dat keeps its blocks until they are done. */
+/* Waits a moment for the reads of data files that earlier vacuums of v replaced.  Such a file keeps its blocks until they end. */
 void vacuum_wait_for_old(struct volume *v);
 /* Removes the files of this run's copy, which must still be open.  They are identified by their descriptors, because their names
  * may by now belong to another run, begun after the volume was closed and opened again. */
 void vacuum_remove_copy(const struct vacuum *r);
-/* Returns the suffix of the directory for the copy's leveldb map: the one of the two that the volume's own map is not in. */
+/* Returns the suffix of the directory for the copy's leveldb map.  A volume alternates between two such directories, and this is
+ * the one that its present map does not use. */
 const char *vacuum_map_suffix(const struct vacuum *r);
 /* Ends the vacuum of a volume that is closing: a run that is copying is told to give up, and a finished copy is removed.  Call it
  * before volume->idx_fd is closed.  Writer thread. */

@@ -1,8 +1,8 @@
-/* The version table, the side file B.ver, repeats the cookie, checksum and time of each record, in the order of the .dat.
+/* The version table, a volume's .ver file, repeats the cookie, checksum and time of each record, in the order of the .dat.
  *
- * A delete compares the cookie, and subtracts a hash of all three from the replica's digest.  In the record they are at both ends
- * of the data, so reading them there takes two seeks.  The table has those of 128 records in a page.  Only the collections that
- * gateways free in bulk have a table.
+ * A delete needs all three: it checks the cookie, and subtracts a hash of the three from the digest by which replicas are compared.
+ * In the record they are at both ends of the data, so reading them there takes two seeks.  One page of the table has them for 128
+ * records.  Only volumes with the data of gateways, which delete records in bulk, have a table.
  *
  * The table is a cache.  It is never flushed, it may lack any record, and no failure of it is an error: the caller then reads the
  * record.  The writer appends to it, and vacuum and scrub build a new one from the records that they read anyway.  Internal to the
@@ -15,7 +15,8 @@
 #include "volume/engine/records/version_id.h"
 
 #define VERSION_TABLE_SUFFIX  ".ver"
-/* The name of a table that is being built consists of the volume's name, this infix, and the compaction revision. */
+/* The name of a table that is being built consists of the volume's name, this infix, and the revision of the .dat, which rises with
+ * each vacuum. */
 #define VERSION_BUILDER_INFIX ".ver-"
 
 #define VERSION_TABLE_ENTRY_BYTES 32u
@@ -31,7 +32,7 @@ struct version_entry {
     uint32_t data_bytes;
 };
 
-/* Returns whether the generation may have a table.  Any thread. */
+/* Returns whether g, a volume's open data file, is of a kind that has a version table.  Any thread. */
 bool version_table_applies(const struct volume_gen *g);
 
 /* ---- reading; the calls block ---- */
@@ -44,7 +45,7 @@ struct version_table_reader {
     bool is_open;
     int fd;
     uint64_t window; /* the part of the file that was prefetched last */
-    uint32_t count;  /* of the entries in `page` */
+    uint32_t count;  /* the number of entries in `page` */
     uint8_t page[VERSION_PAGE_ENTRIES * VERSION_TABLE_ENTRY_BYTES];
 };
 
@@ -56,8 +57,8 @@ bool version_table_find(const struct volume_gen *g, const struct idx_row *row, s
 
 /* ---- writing; writer thread ---- */
 
-/* Adds a record that has been published.  Readers find its entry at once, but the entry may reach the file only with a later
- * one. */
+/* Adds the entry of a record that has become visible to readers.  Lookups find the entry at once, but it may stay in memory until
+ * later entries are written. */
 void version_table_append(const struct volume_gen *g, uint64_t pos, const struct needle *n);
 /* Writes the entries that are only in memory. */
 void version_table_write_pending(const struct volume_gen *g);
@@ -69,7 +70,7 @@ void version_table_write_pending(const struct volume_gen *g);
 struct version_builder *version_builder_new(const struct volume_gen *g, uint16_t revision);
 /* Adds an entry to the new table.  Entries must come in the order of their records; others are left out. */
 void version_builder_add(struct version_builder *b, const struct version_entry *entry);
-/* Makes the new table that of g, with the entries that the writer has appended beyond its end.  Writer thread. */
+/* Replaces g's table with the new one, and carries over the entries that the writer has appended beyond its end.  Writer thread. */
 void version_builder_install(struct version_builder *b, const struct volume_gen *g);
 /* Frees the builder, and removes its file unless that was installed. */
 void version_builder_free(struct version_builder *b);

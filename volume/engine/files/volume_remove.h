@@ -11,7 +11,8 @@ struct volume;
 int volume_remove_files(struct volume *v);
 /* Removes a directory of regular files (a leveldb map). A missing directory is not an error. */
 int volume_remove_folder(const char *path);
-/* Renames B<suffix> to B<suffix>.incomplete, adding a number if that name is taken. Returns 0 if the file does not exist. */
+/* Sets a file aside by renaming <base><suffix> to <base><suffix>.incomplete, with a number added if that name is taken. A missing
+ * file is not an error. */
 int volume_quarantine_file(const char *base, const char *suffix);
 
 #endif

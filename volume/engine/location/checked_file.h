@@ -18,7 +18,7 @@ struct store;
 int checked_file_read(const char *path, size_t max, char **content, size_t *n, bool *is_intact);
 
 /* Writes the checksum and then the file with `replace`, which is disk_replace_file() or disk_replace_private_file().  Returns the
- * result for the file, which is usable without its checksum. */
+ * result of writing the file.  A failure to write the checksum is not returned, because the file is usable without it. */
 [[nodiscard]] int checked_file_write(const char *path, struct bytes content,
                                      int (*replace)(const char *path, const void *buf, size_t n));
 /* Like checked_file_write(), but with store_replace_file() for the directory at that index.  Empty content removes both files. */

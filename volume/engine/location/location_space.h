@@ -2,7 +2,8 @@
  *
  * A *disk* is what serves the I/O: a device, or a pool of btrfs or ZFS.  A *space* is what one figure of statvfs() describes.  The
  * directories of a disk have one space, unless quotas divide it.  The *capacity* of a space is what dfs stores there plus what is
- * free, so it leaves out the files of other programs. */
+ * free, so it leaves out the files of other programs.  Volumes *preallocate* blocks for their future writes, and can release those
+ * again. */
 #ifndef DFS_VOLUME_ENGINE_LOCATION_LOCATION_SPACE_H
 #define DFS_VOLUME_ENGINE_LOCATION_LOCATION_SPACE_H
 
@@ -15,17 +16,18 @@ void location_space_identify(struct disk_location *loc);
 bool location_shares_disk(const struct disk_location *a, const struct disk_location *b);
 bool location_shares_space(const struct disk_location *a, const struct disk_location *b);
 
-/* Adds up what the directory stores, and updates its capacity.  `volumes` are its own.  Maintenance. */
+/* Adds up what the directory stores, and updates its capacity.  `volumes` are the directory's.  The periodic maintenance calls
+ * it. */
 void location_space_measure(struct disk_location *loc, struct volume *const *volumes, uint32_t count);
 /* Counts the preallocated space again if the free space has changed so much that a volume may have got or released its blocks.
  * Call it with each new figure of the file system.  Never on a loop. */
 void location_space_follow(struct disk_location *loc, const struct disk_space *space);
-/* Releases preallocated space until the file system has free_bytes free, or none is left.  Work that needs the space outside the
- * volumes that hold it calls this first.  The call waits for the writer threads, so it does nothing on one of them.  Never on a
+/* Releases the volumes' preallocated space until the file system has free_bytes free, or no such space is left.  Call it before
+ * work that needs space for other files.  It waits for the writer threads, so it does nothing if called on one.  Never on an event
  * loop. */
 void location_release_preallocated(struct disk_location *loc, uint64_t free_bytes);
-/* Returns the free bytes of `space`, but at most the directory's part of a disk whose quotas promise more than it has.  Any
- * thread. */
+/* Returns the free bytes of `space`.  If the quotas on the disk promise more than the disk has, the result is limited to this
+ * directory's share.  Any thread. */
 uint64_t location_unallocated_bytes(const struct disk_location *loc, const struct disk_space *space);
 /* Returns location_unallocated_bytes() plus the preallocated space that is still unwritten, because writes either use that space or
  * have it released. */

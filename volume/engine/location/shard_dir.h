@@ -4,6 +4,10 @@
  * written.  A shard that leaves the table is *retired*.  It stays open until nobody needs it, and may *linger*, which means that it
  * is still served for a short time.  This header also declares the functions of shards/, under the names of their files.
  *
+ * Encoding a volume produces a *shard set*, and a *re-encode* replaces that set with a new one.  Each file ends with a *footer*,
+ * whose *manifest* identifies the shard.  A *scrub* verifies a file's blocks.  A *released* directory has been taken out of the
+ * store.
+ *
  * `names_lock` is held across each change of the directory and the matching change of the table, so a scan never sees half of one.
  * `lock` is taken after it, and is never held during a file call, so loops may take it. */
 #ifndef DFS_VOLUME_ENGINE_LOCATION_SHARD_DIR_H
@@ -23,7 +27,7 @@
 /* One shard file, whole or damaged. */
 struct stored_shard {
     struct shard_dir *dir;
-    uint64_t set_id; /* these two are its name, which the manifest of a damaged file may contradict */
+    uint64_t set_id; /* set_id and index come from the file's name; the manifest of a damaged file may contradict them */
     uint32_t index;
     int fd; /* -1 if the file could not be opened */
     ino_t ino;
@@ -32,16 +36,16 @@ struct stored_shard {
     bool unreadable; /* a possibly transient error kept the footer from being read */
     struct shard_manifest manifest;
     uint32_t footer_crc;      /* the last four bytes of the file */
-    atomic_uint refs;         /* not counting the directory's own */
-    _Atomic uint64_t used_ms; /* when it was last asked for or left the table */
+    atomic_uint refs;         /* the number of references, not counting the directory's own */
+    _Atomic uint64_t used_ms; /* when the shard was last asked for, or left the table */
 
     /* under dir->lock */
     enum shard_file_state state;
     const char *fault;
-    uint64_t changed_ns;  /* st_ctim, as of this server's last change or scan */
+    uint64_t changed_ns;  /* the file's st_ctim, as of this server's last change or scan */
     uint64_t verified_ms; /* a scrub is due while this is below wanted_ms */
     uint64_t wanted_ms;
-    uint64_t *bad; /* a bit for each block; NULL until one is bad */
+    uint64_t *bad; /* a bitmap of the damaged blocks; NULL until one is found */
     uint32_t bad_count, repairs;
     bool listed;         /* it is in the table; otherwise in `retired` */
     atomic_bool lingers; /* it is retired, and is still served */
@@ -49,10 +53,11 @@ struct stored_shard {
     LIST_ENTRY(stored_shard) link;
 };
 
-/* The part of the directory's reserve of free space that a re-encode has taken.  That space returns when either the new shard or
- * the one that it replaces is removed, so it need not be kept free a second time.  A directory tracks one loan at a time. */
+/* A directory keeps enough space free for a re-encode.  A *loan* is the part of that space which a running re-encode has used.  The
+ * space returns when either the new shard or the one that it replaces is removed, so it need not be kept free a second time.  A
+ * directory tracks one loan at a time. */
 struct reserve_loan {
-    uint64_t new_set_id, old_set_id; /* 0 = none */
+    uint64_t new_set_id, old_set_id; /* the shard set being written, and the one that it replaces; 0 = none */
     uint64_t limit_bytes;            /* the length of the old shard */
     uint64_t written_ms;
     _Atomic uint64_t bytes;
@@ -62,12 +67,12 @@ struct shard_dir {
     struct disk_location *loc;
     pthread_mutex_t names_lock, lock;
     atomic_bool loaded;
-    atomic_bool used;            /* it has had a shard; lookups skip the other directories without a lock */
+    atomic_bool used;            /* the directory has had a shard; if not, lookups skip it without taking a lock */
     struct stored_shard **table; /* ordered by name; changed under both locks */
     uint32_t count, cap;
     _Atomic uint64_t largest_shard_bytes; /* of the files in the table; changed under names_lock */
-    _Atomic uint64_t reencode_bytes;      /* the most that a coded replica needs beside that, as of the last maintenance */
-    LIST_HEAD(, stored_shard) retired; /* shard_dir_sweep() closes them; changed under both locks */
+    _Atomic uint64_t reencode_bytes;      /* the most that a re-encode needs beside its shard, as of the last maintenance */
+    LIST_HEAD(, stored_shard) retired; /* the retired shards, until shard_dir_sweep() closes them; changed under both locks */
     LIST_HEAD(, shard_intake) intakes; /* changed under both locks */
     struct reserve_loan loan;          /* changed under `lock` */
 };
@@ -80,7 +85,7 @@ const char *shard_dir_path(const struct shard_dir *d, char out[SHARD_PATH_MAX]);
 const char *shard_path(const struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, char out[SHARD_PATH_MAX]);
 /* Creates dfs.shards durably, unless it exists.  Blocks. */
 [[nodiscard]] int shard_dir_create(struct shard_dir *d);
-/* Checks that file calls may be made in the directory now.  DFS_EUNAVAILABLE: it is released, or its disk hangs. */
+/* Checks that file calls may be made in the directory now.  Returns DFS_EUNAVAILABLE if it is released, or its disk hangs. */
 int shard_dir_check(const struct shard_dir *d);
 /* Announces a change of the shards through store_shards_version() and store_on_change(). */
 void shard_dir_changed(struct shard_dir *d);
@@ -89,9 +94,9 @@ uint64_t shard_dir_stored_bytes(struct shard_dir *d);
 /* Returns the free space that the directories which share loc's space (location_space.h) need so that any of their coded volumes
  * can be encoded again.  Any thread; no I/O. */
 uint64_t shard_dir_reserve_bytes(const struct disk_location *loc);
-/* Adds to the directory's loan that `bytes` were written to a shard of that volume's new set.  Any thread; no I/O. */
+/* Adds `bytes`, which were written to a shard of the volume's new set, to the directory's loan.  Any thread; no I/O. */
 void shard_dir_borrow(struct shard_dir *d, uint64_t set_id, uint32_t volume_id, uint64_t bytes);
-/* Records for the loan that a file of that set is gone.  The caller holds `lock`. */
+/* Reports that a file of that set was removed, which repays the loan if the set is one of its two.  The caller holds `lock`. */
 void shard_dir_repay_locked(struct shard_dir *d, uint64_t set_id);
 
 /* The caller of the next four functions holds names_lock. */
@@ -109,12 +114,13 @@ void stored_shard_free(struct stored_shard *shard);
 void stored_shard_set_fault(struct stored_shard *shard, enum shard_file_state state, const char *fault);
 
 /* ---- shard_open.c ---- */
-/* Opens the file with that name and suffix, and judges it by its footer.  DFS_ENOTFOUND, DFS_ENOMEM.  Blocks. */
+/* Opens the shard file with that name and suffix, and sets its state according to its footer.  Returns 0, DFS_ENOTFOUND or
+ * DFS_ENOMEM.  Blocks. */
 int stored_shard_open(struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, struct stored_shard **out);
 /* Records a change of the file that this server has made.  Blocks. */
 void stored_shard_note_change(struct stored_shard *shard);
 /* Makes the table agree with the file of that name, which may have appeared, changed or vanished.  The caller holds names_lock.
- * DFS_ENOMEM. */
+ * Returns 0 or DFS_ENOMEM. */
 int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index);
 
 /* ---- shard_scan.c ---- */
@@ -123,13 +129,14 @@ struct shard_dir *shard_dir_new(struct disk_location *loc);
 /* Closes the files of a released directory.  The call waits for their readers, unless the store stops. */
 void shard_dir_close(struct shard_dir *d);
 void shard_dir_free(struct shard_dir *d);
-/* Reviews all files, and removes what crashes and abandoned transfers have left.  Loader and maintenance; blocks. */
+/* Makes the table agree with all files, and removes what crashes and abandoned transfers have left.  It runs when the directory is
+ * loaded, and in the periodic maintenance.  Blocks. */
 void shard_dir_scan(struct shard_dir *d);
 
 /* ---- shard_verify.c ---- */
 /* Records whether a block is bad. */
 void stored_shard_mark_block(struct stored_shard *shard, uint64_t block, bool bad);
-/* Does the work of stored_shard_scrub() on the shard's file with that suffix. */
+/* Scrubs the shard's file with that suffix: reads its blocks at the given pace, and verifies their checksums. */
 int stored_shard_verify(struct stored_shard *shard, const char *suffix, struct shard_pace pace);
 
 /* ---- shard_intake.c; the caller holds names_lock ---- */
@@ -139,7 +146,7 @@ void shard_intake_expire(struct shard_dir *d, uint64_t set_id, uint32_t index);
 bool shard_intakes_close(struct shard_dir *d, bool all);
 
 /* ---- shard_retire.c ---- */
-/* Stops serving the retired shards of that shard set or volume; 0 names none.  Any thread. */
+/* Stops serving the lingering shards of that shard set, and those of that volume.  An id of 0 matches nothing.  Any thread. */
 void shard_dir_end_lingering(struct shard_dir *d, uint64_t set_id, uint32_t volume_id);
 /* Removes a listed shard and its file.  The caller holds names_lock.  Blocks. */
 int stored_shard_dispose(struct stored_shard *shard, enum shard_disposal disposal);

@@ -1,9 +1,10 @@
-/* Manages the file names and the space of the trash directory, dfs.attic in each data directory. Internal to the engine. Calls
- * block.
+/* Manages the file names and the space of the trash directory, dfs.attic in each data directory. The trash keeps deleted and
+ * overwritten (*dead*) versions of blobs for `dfs undo`. Internal to the engine. Calls block.
  *
  * Files are named TIME-B.SUFFIX, where B is the volume's base name. TIME is when the last version in the file died, in nanoseconds.
- * It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk needs the space.
- * The segments of the S3 collection stay for at most a day, because S3 has kept those needles in its own trash before. */
+ * It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk needs the space. A
+ * *segment* is a file of dead records. The segments of the S3 collection stay for at most a day, because S3 has already kept that
+ * data in its own trash. */
 #ifndef DFS_VOLUME_ENGINE_LOCATION_TRASH_DIR_H
 #define DFS_VOLUME_ENGINE_LOCATION_TRASH_DIR_H
 
@@ -15,7 +16,7 @@
 #define TRASH_SEGMENT_SUFFIX  ".box"
 #define TRASH_TEMP_SUFFIX     ".new"
 #define TRASH_ROLLBACK_SUFFIX ".refused"
-#define TRASH_SHARD_SUFFIX    ".shard-" /* followed by ID-NN */
+#define TRASH_SHARD_SUFFIX    ".shard-" /* followed by the id of the shard set and the shard's number */
 
 struct trash_file {
     struct disk_location *loc;
@@ -31,22 +32,24 @@ typedef int trash_file_fn(void *arg, const struct trash_file *file);
 void trash_dir_attach(struct disk_location *loc);
 void trash_dir_detach(struct disk_location *loc);
 
-/* Returns the time before which the dead versions of the volume have expired. */
+/* Returns the time before which a version of the volume must have died to be expired now, so that the trash need not keep it. */
 uint64_t trash_dir_horizon_ns(const struct volume *v);
 /* Formats the path of a trash file into out, and returns out. */
 const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX]);
 /* Like trash_dir_path(), for a volume with that base name, which need not be on this server. */
 const char *trash_dir_path_of(const struct disk_location *loc, const char *base, uint64_t time_ns, const char *suffix,
                               char out[TRASH_PATH_MAX]);
-/* Creates the trash directory if necessary. Also returns DFS_EREADONLY if something else has its name. */
+/* Creates the trash directory if necessary. Returns 0, the error of a file call, or DFS_EREADONLY if something else has its
+ * name. */
 int trash_dir_create(struct disk_location *loc);
 /* Makes renames and removals in the trash directory and its data directory durable. */
 [[nodiscard]] int trash_dir_sync(const struct disk_location *loc);
-/* Describes the file of the trash directory that has this name, except for its path.  Returns false for any other name. */
+/* Parses the name of a file in the trash directory into *out, except for out->path. Returns false if it is no trash file's name. */
 bool trash_file_parse(struct disk_location *loc, const char *name, struct trash_file *out);
 /* Returns the Unix time at which the file expires. */
 uint64_t trash_file_expiry_s(const struct trash_file *f);
-/* Calls fn for the files of a volume (0 = all); each is valid during the call. A nonzero result of fn stops the iteration. */
+/* Calls fn for each trash file of the volume, or of all volumes if volume_id is 0. `file` is valid only during that call. A nonzero
+ * result of fn stops the iteration. */
 int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn *fn, void *arg);
 
 /* Removes expired files and counts the rest. Then evicts the oldest files on the disk until `bytes` can be written without

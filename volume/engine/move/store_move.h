@@ -1,7 +1,8 @@
 /* Moves a volume to another data directory of the same server while it is served (DESIGN.md).
  *
  * The files are copied and verified while writes continue. Then the store *switches* to the copy, and removes the source. The
- * replica set names each replica's directory, so the move stays *pending* until the server confirms that the set has followed. */
+ * masters record the directory of each replica in the volume's *replica set*, whose *generation* rises with each change. The move
+ * stays *pending* until the server confirms that the set names the new directory. */
 #ifndef DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
 #define DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
 
@@ -11,30 +12,30 @@ struct store;
 
 /* The options, callbacks and results of one move. */
 struct store_move {
-    /* in */
+    /* Set by the caller. */
     uint32_t volume_id, to_dir;
-    bool source_may_remain; /* otherwise a read-only source directory is rejected */
-    /* Receives the bytes that were read from or written to a directory, or 0 for work that must not be delayed. It may sleep, and
-     * cancels the move by returning an error. */
+    bool source_may_remain; /* allows a move from a read-only directory, where the source's files cannot be removed */
+    /* Lets the caller limit the rate. It is called with the bytes that were read from or written to a directory, or with 0 during
+     * work that must not be delayed. It may sleep, and cancels the move by returning an error. */
     int (*pace)(void *arg, uint32_t dir_index, uint64_t bytes);
     /* Returns the generation of the volume's replica set, which is not 0. */
     uint32_t (*generation)(void *arg);
     void *arg;
 
-    /* out */
-    uint64_t done_bytes, total_bytes; /* pace() may read them */
+    /* Set by store_move(). */
+    uint64_t done_bytes, total_bytes; /* the progress of the copy, which pace() may read */
     bool unreadable;                  /* the move failed because the source cannot read a live record */
     char why[256];                    /* the reason for a failure */
 };
 /* Copies and verifies the files, switches to the copy, and removes the source. After an error the volume is served from its source
- * as before. Only one move may run for a volume, and it must end before store_stop(). Blocks. DFS_ENOSPC; DFS_EEXIST: the target
- * has files with this id; DFS_ECORRUPT; the errors of store_replica.h, of pace() and of file calls. */
+ * as before. Only one move may run for a volume, and it must end before store_stop(). Blocks. Returns DFS_EEXIST if the target has
+ * files with this id. The other errors are DFS_ENOSPC, DFS_ECORRUPT, and those of store_replica.h, of pace() and of file calls. */
 [[nodiscard]] int store_move(struct store *s, struct store_move *m);
 
-/* A move that has switched, but that the replica set may not have followed yet. It survives a restart. */
+/* A move that has switched to the copy, while the replica set may still name the old directory. It survives a restart. */
 struct pending_move {
     char from_uuid[40];
-    uint32_t generation; /* of the replica set at the switch */
+    uint32_t generation; /* the generation that the replica set had at the switch */
     bool source_removed; /* this move removed the source, which has therefore received no write since */
     bool vouched;        /* the source has received no write, as long as the replica set has that generation */
 };

@@ -1,5 +1,5 @@
-/* Saves bytes that are about to be truncated from a .dat in files named B.cut-OFFSET, so that an operator can still recover them.
- * A volume has a limit on the bytes that it saves in this way.  Internal to the engine. */
+/* Saves bytes that are about to be truncated from a volume's data file (.dat) in files with the suffix .cut-OFFSET, so that an
+ * operator can still recover them.  A volume has a limit on the bytes that it saves in this way.  Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_OPEN_VOLUME_CUT_H
 #define DFS_VOLUME_ENGINE_OPEN_VOLUME_CUT_H
 

@@ -14,14 +14,15 @@
 
 extern const char *const arriving_suffixes[ARRIVAL_FILES];
 
-/* The steps of an arrival that concern only its files, for a caller that has set a->volume itself (arrival.c). The first creates
- * the files under their temporary names, and the second gives them their final names. Discarding closes the files, and removes
- * those that still have their temporary names. All three block. */
+/* The steps of an arrival that concern only its files, for a caller that has set a->volume itself (arrival.c).
+ * arrival_create_files() creates the files under their temporary names, and arrival_name_files() gives them their final names.
+ * arrival_discard_files() closes the files, and removes those that still have their temporary names. All three block. */
 [[nodiscard]] int arrival_create_files(struct arrival *a);
 [[nodiscard]] int arrival_name_files(struct arrival *a);
 void arrival_discard_files(struct arrival *a);
 
-/* Removes the temporary files of `base` in `dir` or, if the .dat has its final name, renames the others. Blocks. */
+/* Cleans up an interrupted arrival of the volume with the base name `base` in `dir`. If the .dat has its final name, this gives the
+ * other files theirs. Otherwise it removes the temporary files. Blocks. */
 [[nodiscard]] int arrival_files_settle(const char *dir, const char *base);
 /* At start-up: calls arrival_files_settle() if `name` is one of the temporary names. */
 void arrival_files_recover(const char *dir, const char *name);
