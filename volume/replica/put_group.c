@@ -21,7 +21,7 @@
 
 struct put_group {
     STAILQ_ENTRY(put_group) link; /* in the list of open groups, until the group is sent */
-    bool fresh; /* the request must use a new connection */
+    bool fresh;                   /* the request must use a new connection */
     uint32_t count;
     size_t bytes; /* of the request's body */
     struct replica_call *calls[GROUP_PUTS_MAX];

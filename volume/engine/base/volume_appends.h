@@ -24,13 +24,13 @@ struct volume_appends {
     uint64_t arrived_bytes;                           /* bytes of the writes queued since a batch last emptied the queue */
     struct append_batch *flights[APPEND_FLIGHTS_MAX]; /* in flight, the oldest first */
     uint32_t flight_count;
-    atomic_uint direct_pauses;    /* while this is above 0, no write with O_DIRECT begins (direct_pause()); any thread */
-    uint64_t synced_pos;          /* all bytes before this offset are known to be on the disk */
-    uint64_t zero_end; /* zeros were written ahead of the data up to this offset, to make flushes cheaper: zero_ahead.h */
-    uint64_t zero_step;           /* how many zeros are written ahead next time; 0 = none were yet */
-    uint32_t zero_pause;          /* so many further batches get no zeros ahead */
-    uint64_t room_end;            /* blocks were preallocated up to here, ahead of large appends (preallocate.h); 0 = none were */
-    uint64_t room_step;           /* how many bytes are preallocated next time; 0 = the initial step */
+    atomic_uint direct_pauses; /* while this is above 0, no write with O_DIRECT begins (direct_pause()); any thread */
+    uint64_t synced_pos;       /* all bytes before this offset are known to be on the disk */
+    uint64_t zero_end;         /* zeros were written ahead of the data up to this offset, to make flushes cheaper: zero_ahead.h */
+    uint64_t zero_step;        /* how many zeros are written ahead next time; 0 = none were yet */
+    uint32_t zero_pause;       /* so many further batches get no zeros ahead */
+    uint64_t room_end;         /* blocks were preallocated up to here, ahead of large appends (preallocate.h); 0 = none were */
+    uint64_t room_step;        /* how many bytes are preallocated next time; 0 = the initial step */
     _Atomic uint64_t trimmed_pos; /* where the data ended when volume_trim() last freed the blocks beyond it; any thread */
 };
 

@@ -15,7 +15,7 @@
 struct move_mark {
     char from_uuid[MOVE_UUID_BYTES + 1], to_uuid[MOVE_UUID_BYTES + 1];
     uint32_t generation;
-    bool source_removed;       /* the source's .dat is gone durably */
+    bool source_removed; /* the source's .dat is gone durably */
     /* An earlier move left its source behind, so the mark is kept to show that those files are outdated. */
     bool older_source_remains;
 };
