@@ -331,6 +331,6 @@ int tool_disk_purge(const struct tool_options *o, int argc, char **argv)
     int status = run(&c, purge_disks, argc, argv);
 
     if (o->purge_all) /* it purges every volume afterwards */
-        return status | c.wipe.status | c.wipe.leaves_content;
+        return status | c.wipe.status | wipe_leaves_content(&c.wipe);
     return wipe_finish(&c.wipe, status);
 }

@@ -203,7 +203,7 @@ static void name_pins(struct wipe *w, const struct journal_root *root, uint64_t 
         if (is_told ? !is_listed(w->o->until, root->id, pin->checkpoint)
                     : !root->is_removed && (pin->checkpoint >= clean || !may_keep(w, root, pin)))
             continue;
-        WIPE_LEAVE(w, "%s: the snapshot, clone or backup '%s' of %s may keep content; when it is gone, run this with -force",
+        tool_complain("purge", "%s: the snapshot, clone or backup '%s' of %s may keep content; when it is gone, run this with -force",
                    subject, pin->name, phrase_time(pin->created_s).text);
         first = first != NULL ? first : pin;
         last = pin;
@@ -247,7 +247,6 @@ void wipe_await_deletes(struct wipe *w, uint64_t id, const char *name, const cha
 {
     if (!w->target.has_freed && !w->target.is_known && !w->o->force) {
         WIPE_LEAVE(w, "%s: the trash has nothing under this name, so nothing is erased. To repeat a purge, add -force", subject);
-        w->lacks_pins = true;
     } else if (!w->o->dry_run) {
         w->since_ms = w->target.has_freed ? w->since_ms : 0;
         await_journal(w, id, name, subject, false);
@@ -281,12 +280,13 @@ int wipe_finish(struct wipe *w, int status)
         .since_ms = w->since_ms,
     };
 
-    if (w->pins[0] != '\0' && !w->lacks_pins && (status | w->status) == 0 && w->kind != JOURNAL_KIND_DISK)
-        WIPE_LEAVE(w, "no other snapshot or backup may keep content, so repeat this with -force -pins %s", w->pins + 1);
+    /* Content that is left for another reason may still get into later pins, so -pins is not advised then. */
+    if (w->pins[0] != '\0' && !w->lacks_pins && (status | w->status | w->leaves_content) == 0 && w->kind != JOURNAL_KIND_DISK)
+        tool_complain("purge", "no other snapshot or backup may keep content, so repeat this with -force -pins %s", w->pins + 1);
     if (choice.bases[0][0] != '\0')
         w->status |= purge_chosen_volumes(w->o, &choice);
     if (w->status != 0)
         return tool_complain("purge", "content stays on the disks: when the cause is fixed, run this again with -force");
     (void)fflush(stdout);
-    return w->leaves_content ? tool_complain("purge", "not all that was named is erased") : status;
+    return wipe_leaves_content(w) ? tool_complain("purge", "not all that was named is erased") : status;
 }

@@ -20,7 +20,7 @@ struct wipe {
     struct journal_admin *admin;
     enum journal_kind kind;
     struct wipe_target target; /* the present one */
-    bool leaves_content;       /* something that was named is current, kept by another, or unknown */
+    bool leaves_content;       /* something that was named is current, kept by a copy or a link, or unknown */
     int (*rewrite_released)(const struct wipe *w, struct root_read *r, uint64_t *clean); /* for a disk without a holder */
 
     int status; /* of the calls so far, without that */
@@ -31,6 +31,12 @@ struct wipe {
     char pins[1024];                        /* the value of -pins for a repetition, after a comma */
     bool lacks_pins;                        /* that value is incomplete */
 };
+
+/* Whether something that was named is not erased, be it only because a pin may keep it. */
+static inline bool wipe_leaves_content(const struct wipe *w)
+{
+    return w->leaves_content || w->pins[0] != '\0';
+}
 
 /* Says why something is not erased. */
 #define WIPE_LEAVE(w, ...) ((void)((w)->leaves_content = tool_complain("purge", __VA_ARGS__)))

@@ -282,6 +282,8 @@ def files(c):
         for name in 'saved', 'late':
             calls.unlink(name)
         s.erases(c, 'a file that is younger than the snapshot', [late], 'fs://team/late')
+        status, text = s.tool('purge', 'fs://team/kept', '-force')
+        c.ok('no -pins is advised for a file that later snapshots get too', status == 1 and "'monday'" in text and '-pins' not in text, text)
         repetition = s.advised(c, 'one that the snapshot has', 'fs://team/saved')
         s.must('fs', 'snapshot', 'team@tuesday')
         for words in repetition, repetition[:2], (*repetition[:3], 'mistyped'):
