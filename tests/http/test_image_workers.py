@@ -147,7 +147,8 @@ large = os.urandom(5 << 20)
 for error in (errno.ENOSYS, errno.EPERM) if platform.machine() in ('x86_64', 'aarch64') else ():
     for names in (set(CALLS) - {'prctl'}, {'prctl'}):
         what = f'{errno.errorcode[error]} from {"prctl" if "prctl" in names else "newer calls"}'
-        s = Server(rejecting(names, error), options=['-volume.durability=paced'])
+        # Without getrandom(), OpenSSL cannot make the CA of a cluster key, and dfs rightly logs that as an error.
+        s = Server(rejecting(names, error), options=['-volume.durability=paced', '-master.generateKey=false'])
         c.equal(f'{what}: an image is scaled', thumbnail(s, store(s, 'c.png', png(200, 200))), SCALED)
         c.ok(f'{what}: a large file is stored and read', ask(s.volume, '/' + store(s, 'large', large))[2] == large)
         c.equal(f'{what}: the log says whether the sandbox is missing', 'without a sandbox' in s.log_text(), 'prctl' in names)

@@ -35,7 +35,7 @@ def the_manual_administers_a_bucket(c):
     ready = 'until curl -sf http://127.0.0.1:8333/-/ready; do sleep 0.1; done\n'
     text = follow(c, commands('docs/getting-started.md', 'Start a server') + commands('docs/getting-started.md', 'Store an S3 object') +
                   'test $(curl -s $(aws s3 presign s3://photos/h.txt)) = hello\n' + commands('docs/s3.md', 'Keys and rights') +
-                  '(. ./app.env; aws s3 rm s3://photos/h.txt)\n' +
+                  '(. ./app.env; aws s3 rm s3://photos/h.txt; aws s3 cp h.txt s3://photos/draft.txt; aws s3 rm s3://photos/draft.txt)\n' +
                   commands('docs/s3.md', 'Undo and purge') + commands('docs/s3.md', 'Quotas and checks') + STOP +
                   commands('docs/s3.md', 'Encryption') + ready +
                   'aws s3api put-object --bucket photos --key secret --body h.txt --server-side-encryption AES256\n' + STOP +
