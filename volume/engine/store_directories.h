@@ -44,8 +44,8 @@ int store_dir_publish(struct disk_location *loc, uint32_t index);
  * the directory must be released.  Blocks. */
 int store_dir_serve(struct store *s, uint32_t index);
 
-/* Lists the directories again, and returns how many volumes this one has that are present but not served, such as unmounted ones.
- * A directory whose disk hangs keeps its last result.  Blocks. */
+/* Scans the files of all data directories again, and returns how many volumes have files in this one but are not served, such as a
+ * volume that an operator has unmounted.  A directory whose disk hangs keeps the result of its last scan.  Blocks. */
 uint32_t store_dir_count_unserved(struct store *s, uint32_t index);
 /* Fences the directory, or lifts its fence.  While a directory is fenced, no volume can be added to it. */
 void store_dir_fence(struct store *s, uint32_t index, bool fenced);

@@ -50,7 +50,8 @@ struct dir_room {
 
 /* Returns the space of the directory.  The figures may be a second old.  Any thread. */
 struct dir_room store_dir_room(struct store *s, uint32_t dir_index);
-/* Asks the file system for its free space now, unless its disk is out of service.  Not on a loop. */
+/* Asks the file system for the directory's free space now, and replaces the cached figure.  Does nothing if the directory was
+ * released, or if its disk has stalled or failed.  May block, so do not call it on an event loop. */
 void store_refresh_space(struct store *s, uint32_t dir_index);
 
 /* The leading master's request that a directory make room for a new replica. */

@@ -257,7 +257,8 @@ void file_sums_forget(const struct file_sums *f, uint64_t pos)
     pthread_mutex_unlock(&cache.lock);
 }
 
-/* Drops all sums of a file.  The cache's lock is taken again for each record, so that a large file does not hold up the loops. */
+/* Drops all sums of a file.  The cache's lock is released after each record, so that a file with many records does not hold up
+ * other threads that add or drop sums. */
 void file_sums_release(struct file_sums *f)
 {
     bool is_empty = false;

@@ -13,8 +13,8 @@
 
 /* So many bytes fit into an unused budget, whatever they cost. */
 #define FILL_BUDGET_FIRST_BYTES ((uint64_t)16 << 20)
-/* After a write has found the budget spent, all writes bypass the cache for this long, because caching a small part of them would
- * help no reader. */
+/* After a write has found the budget spent, fill_budget_allows_write() returns false for this long, because caching a small
+ * part of the writes would help no reader. */
 #define FILL_BUDGET_PAUSE_MS    4000u
 
 /* All fields are private. */
