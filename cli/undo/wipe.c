@@ -203,8 +203,9 @@ static void name_pins(struct wipe *w, const struct journal_root *root, uint64_t 
         if (is_told ? !is_listed(w->o->until, root->id, pin->checkpoint)
                     : !root->is_removed && (pin->checkpoint >= clean || !may_keep(w, root, pin)))
             continue;
-        tool_complain("purge", "%s: the snapshot, clone or backup '%s' of %s may keep content; when it is gone, run this with -force",
-                   subject, pin->name, phrase_time(pin->created_s).text);
+        tool_complain("purge",
+                      "%s: the snapshot, clone or backup '%s' of %s may keep content; when it is gone, run this with -force",
+                      subject, pin->name, phrase_time(pin->created_s).text);
         first = first != NULL ? first : pin;
         last = pin;
     }
