@@ -65,7 +65,8 @@ def only_growth_is_rejected(c):
         for key in keys[1:len(keys) * 2 // 3]:
             s3.delete(large, key, versionId=s3.head(large, key).must().version).must()
             time.sleep(PAUSE_S)
-        server.must('purge', f's3://{large}')
+        status, text = server.command('purge', f's3://{large}')
+        c.ok('a purge names the object that a marker hides', status == 1 and f'{large}/{keys[0][:20]}' in text, text)
         c.ok('then there is room again', eventually(lambda: s3.put(large, 'new').status == 200 and not findings(server)), findings(server))
         c.equal('and the rest is intact', (s3.get(large, keys[-1]).status, server.command('s3', 'check')[0]), (200, 0))
 
