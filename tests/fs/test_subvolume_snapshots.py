@@ -193,7 +193,7 @@ def a_mount_prefers_the_snapshot_of_its_subvolume(c):
 
         client, stranger = peer.KeyClient(whole, gateway), peer.KeyClient(db, gateway)
         attached = peer.fields_of(client.task({6: b's'}, b'web')[1])
-        task, lookup = {1: 3, 6: b's', 7: attached[7]}, peer.message({1: attached[2], 13: {1: ROOT, 2: b'db'}})
+        task, lookup = {1: 3, 6: b's', 7: attached[7]}, peer.message({1: attached[2], 13: {1: ROOT, 2: b'db'}, **peer.RELEASE})
         c.equal('the relay confines calls', peer.fields_of(client.task(task, lookup)[1])[1], errno.ESTALE)
         c.equal('and the tag is of no use to that key', stranger.task(task, lookup), stranger.task({6: b'x'}))
 
