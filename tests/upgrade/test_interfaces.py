@@ -33,11 +33,18 @@ S3_STEPS = 300
 # What the release said and this program does not, as regular expressions.  An entry that matches nothing fails.
 CORRECTIONS = {
     'usage': [],
-    'cluster': [],
+    'cluster': [
+        # dfs-changes(7) has the steps for these.
+        r'fs clients team -json: \.Clients\[\]\.(EnforcesAcls|KnowsCollections) ',
+        r'_findings kind=no_release$',
+        r'^rack down, dfs du -json: \.IsComplete = True$',
+        # It was never meant for clients without the key.
+        r'follower \S+: header x-dfs-plain-servers$',
+    ],
     's3': [],
 }
 # Whether a report has these depends on its moment.
-TRANSIENT = re.compile(r'\.Tasks\[\w|Rows\[\]\.Name = maintenance')
+TRANSIENT = re.compile(r'\.Tasks\[\w|Rows\[\]\.Name = maintenance|\.Machines\[\]\.Running = False')
 
 # A command that ends in * is run with and without -json, and one that ends in + only with it.
 CHANGES = """
