@@ -188,7 +188,7 @@ def an_early_writer_waits_for_a_slower_replica(c):
 
 def writers_that_have_left_are_awaited_once(c):
     with Array() as array, array.disk.fault('spinning'):
-        array.run([('a', [LARGE])] * 13)
+        array.run([('a', [LARGE]), *[('a', [LARGE], SPINNING_FLUSH_S / 2)] * 6])  # those six share the last flush
         array.write('a', [2 * LARGE] * 3)
         first_ms, *later_ms = array.waits_ms('a', 2 * LARGE)
         c.ok('the remaining writer waits for about the time of a flush', 0.5 < first_ms / 1000 / SPINNING_FLUSH_S < 1.1, first_ms)
