@@ -15,6 +15,7 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import exemptions
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.fs import peer
@@ -27,6 +28,7 @@ from kit.s3.sts import assume
 from kit.system import preload, run, temp_dir
 from kit.wait import PATIENCE_S, eventually
 
+exemptions.DECLARED.discard('proofs')  # so that only a wrong secret can get a request rejected
 o = arguments(__doc__)
 BUCKETS = ['one', 'two', 'three']
 
