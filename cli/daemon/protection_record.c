@@ -14,12 +14,14 @@
 #include "net/keyring.h"
 #include "net/marker_files.h"
 #include "net/sys/disk.h"
+#include "net/sys/guarded_call.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 #include "net/tls/tls.h"
 
 #define RECORD_NAME      "dfs.protection"
 #define RECORD_BYTES_MAX 256u
+#define UPDATE_WAIT_MS   1000u
 
 enum protection {
     CLUSTER_KEY,
@@ -189,17 +191,24 @@ static const char *lock_name(enum command_id part)
     return command_is_gateway(part) ? found_dirs_marker(part) : part == CMD_MASTER ? MASTER_LOCK_NAME : LOCATION_LOCK_NAME;
 }
 
-void protection_record_update(const char *dir, enum command_id part, bool forgets)
+/* A change of one directory's record.  It may outlive its caller, so it has copies of all that it needs. */
+struct update {
+    char dir[PATH_MAX];
+    enum command_id part;
+    bool forgets;
+    unsigned added, removed;
+};
+
+static void write_record(void *arg)
 {
-    char path[PATH_MAX], marker[PATH_MAX], text[RECORD_BYTES_MAX];
-    unsigned recorded = read_record(dir, path), lacking = forgets ? concerning(part) & ~present(true) : 0;
-    unsigned own = present(false) & ~(own_allowlists_have(part) ? 0 : ALLOWLISTS); /* a daemon that inherits may move elsewhere */
-    unsigned wanted = (recorded & ~lacking & ~BIT(DAMAGED)) | (concerning(part) & own);
+    const struct update *u = arg;
+    char path[PATH_MAX], marker[PATH_MAX + NAME_MAX], text[RECORD_BYTES_MAX];
+    unsigned recorded = read_record(u->dir, path), wanted = (recorded & ~u->removed & ~BIT(DAMAGED)) | u->added;
     size_t n = list_names(wanted, "\n", text);
 
-    if (wanted == recorded || (wanted == 0 && !forgets))
+    if (wanted == recorded || (wanted == 0 && !u->forgets))
         return;
-    snprintf(marker, sizeof marker, "%s/%s", dir, lock_name(part));
+    snprintf(marker, sizeof marker, "%s/%s", u->dir, lock_name(u->part));
     if (disk_stat(marker, &(struct stat){0}) != 0) /* its disk is gone */
         return;
     text[n++] = '\n';
@@ -207,4 +216,27 @@ void protection_record_update(const char *dir, enum command_id part, bool forget
 
     if (rc != 0)
         log_warning("cannot update '%s', which records the protection of this directory: %s", path, dfs_err_text(rc));
+}
+
+/* The write is left to finish by itself after UPDATE_WAIT_MS.  A daemon may get its key at any time, and a disk that hangs then
+ * would otherwise stop the main thread, and with it the whole node. */
+void protection_record_update(const char *dir, enum command_id part, bool forgets)
+{
+    unsigned own = present(false) & ~(own_allowlists_have(part) ? 0 : ALLOWLISTS); /* a daemon that inherits may move elsewhere */
+    struct update *u = malloc(sizeof *u);
+
+    if (u == NULL) {
+        log_warning("cannot record the protection of '%s': %s", dir, dfs_err_text(DFS_ENOMEM));
+        return;
+    }
+    *u = (struct update){.part = part,
+                         .forgets = forgets,
+                         .added = concerning(part) & own,
+                         .removed = forgets ? concerning(part) & ~present(true) : 0};
+    snprintf(u->dir, sizeof u->dir, "%s", dir);
+    if (guarded_call_run(
+            &(struct guarded_call){.subject = dir, .timeout_ms = UPDATE_WAIT_MS, .run = write_record, .discard = free, .arg = u}))
+        free(u);
+    else
+        log_warning("the protection of '%s' is not recorded yet, because its disk does not respond", dir);
 }

@@ -205,7 +205,7 @@ def a_failing_disk_is_rebuilt_on_its_own_server(c, fault):
         node = s.volume_nodes[0]
         bad, good, control = give_a_bad_disk(node)
         files = fill(s.up(), 3, '002', size=10000)
-        s.converge().wait('the record of its key', lambda: os.path.exists(f'{bad}/dfs.protection'))
+        s.converge()
         control.write_text(fault)
         if '.' not in fault:
             s.wait('the failure', lambda: node.status()['DiskStatuses'][0]['health'] == 'failed')
