@@ -15,7 +15,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import Cluster
 from kit.network import preloaded
 from kit.observer import Observer
-from kit.system import FIXTURES, preload
+from kit.system import FIXTURES, json_in, preload, run
 
 o = arguments(__doc__)
 checks = Checks()
@@ -101,11 +101,13 @@ def told_to_found_without_one(c):
 def joins_with_deaths(c, who, flush):
     """Whether somebody came as far as that flush."""
     with Cluster(o.dfs, 1, 'server') as g, Observer(g) as w:
+        join = []
         if who != 'all':
             w.watch().use('before', [g[0].start()])
+            join = ['-join=' + json_in(run([o.dfs, 'token', 'new', '-count=2', '-json', '-master=' + g[0].full])[1])['Token']]
             g[0].kill()
-        g.add(kind='master')
-        g.add(kind='master')
+        for _ in range(2):
+            g.add(kind='master').options += join
         victims = {'all': g.nodes, 'the founder': [g[0]], 'one that joins': [g[1]]}[who]
         for n in victims:
             n.env = preloaded(n, SHIM, DIE_AT_FLUSH=str(flush))

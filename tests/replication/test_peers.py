@@ -53,7 +53,8 @@ def from_ip(ip, addr, path, method='GET', body=None, headers=None):
 def allowlist(c):
     """The application alone is on the list."""
     app, other = '127.0.0.2', '127.0.0.3'
-    m, v = cluster([f'-whiteList={app}'], [f'-whiteList={app}'], wait=False)
+    # Only without a cluster key do servers know each other by the key in the log.
+    m, v = cluster([f'-whiteList={app}', '-generateKey=false'], [f'-whiteList={app}'], wait=False)
     body, head = form(b'hello')
 
     def new(query='replication=001'):
