@@ -16,7 +16,6 @@
 #include "net/health/placement_error.h"
 #include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
-#include "net/http/http_util.h"
 #include "net/local_peer.h"
 #include "net/local_store.h"
 #include "net/site.h"
@@ -175,18 +174,14 @@ void master_client_set_given(struct master_client *m, const char *given)
 
 static int question_send(struct master_question *q);
 
-/* SeaweedFS's masters send only their date. */
+/* Passes the master's reading to the cluster clock, if the response has one.  `Date` is no substitute: it lacks the expiry time, so
+ * data would expire by a time that the master still doubts. */
 static void take_time(const struct http_head *head)
 {
-    struct clock_reading reading = {.is_agreed = false};
-    uint64_t date_s;
+    struct clock_reading reading;
 
-    if (clock_reading_parse(http_header_get(head, CLOCK_HEADER), &reading)) {
+    if (clock_reading_parse(http_header_get(head, CLOCK_HEADER), &reading))
         cluster_clock_hear(reading);
-    } else if (http_date_parse(http_header_get(head, "Date"), &date_s) == 0) {
-        reading.time_ns = reading.expiry_ns = date_s * NS_PER_S;
-        cluster_clock_hear(reading);
-    }
 }
 
 static void on_head(void *arg, struct http_call *, const struct http_head *head)

@@ -3,6 +3,7 @@
 
 #include "needle/err.h"
 #include "net/client/master_client.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/rand.h"
 #include "tests/unit/net/canned_server.h"
 
@@ -379,6 +380,42 @@ static void test_bad_masters(void **)
     client_end();
 }
 
+static void on_called(struct master_call *, int rc, int, struct bytes)
+{
+    over(rc);
+}
+
+/* Makes a call whose response has these headers, and returns the expiry time afterwards. */
+static uint64_t expiry_after_call_s(const char *headers)
+{
+    struct canned_server m;
+    char response[16];
+    struct master_call call = {.path = "/call", .response = response, .response_cap = sizeof response, .done = on_called};
+
+    canned_start(&m, (struct canned_response[]){{200, headers, "{}"}}, 1);
+    client_start(master_text(m.port, 0), false);
+    waiting = 1;
+    assert_int_equal(master_call_start(client, &call), 0);
+    loop_run(loop);
+    assert_int_equal(got_rc, 0);
+    canned_stop(&m);
+    client_end();
+    return cluster_clock_expiry_s();
+}
+
+/* The master's time is in 2100, but it permits expiry only up to 2001. */
+static void test_a_date_does_not_advance_expiry(void **)
+{
+    const char *date = "Date: Fri, 01 Jan 2100 00:00:00 GMT\r\n";
+    const uint64_t limit_s = 1'000'000'000;
+
+    cluster_clock_start(CLOCK_FOLLOWER, 0);
+    assert_int_equal(expiry_after_call_s(date), 0);
+    assert_in_range(expiry_after_call_s(CLOCK_HEADER ": 4102444800000000000 1000000000000000000 0\r\n"), limit_s, limit_s + 86400);
+    assert_in_range(expiry_after_call_s(date), limit_s, limit_s + 86400);
+    cluster_clock_start(CLOCK_UNGUARDED, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -390,6 +427,7 @@ int main(void)
         cmocka_unit_test(test_failed_writes_are_avoided), cmocka_unit_test(test_a_master_that_rejects_the_key_is_left),
         cmocka_unit_test(test_a_key_that_no_master_accepts_fails_at_once),
         cmocka_unit_test(test_a_lone_reader_takes_replicas_in_turns),
+        cmocka_unit_test(test_a_date_does_not_advance_expiry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
