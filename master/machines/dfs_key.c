@@ -22,6 +22,9 @@
 #define VERSION   1u
 #define CRC_BYTES 4u
 
+#define TEMPORARY_INFIX ".unfinished-"
+#define WRITE_ATTEMPTS  10
+
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;     /* around `current` */
 static pthread_mutex_t use_lock = PTHREAD_MUTEX_INITIALIZER; /* around all of dfs_key_use(); taken first */
 static struct dfs_key *current;                              /* from sodium_malloc(), so no core dump has it; never freed */
@@ -180,13 +183,26 @@ static int inherit_access(const char *temporary, const char *path, const char *d
     return rc;
 }
 
+/* Removes `name` if it is a temporary file of the path in `arg`.  One that a crash has left contains the keys. */
+static int remove_temporary(const char *name, void *arg)
+{
+    const char *path = arg, *slash = strrchr(path, '/'), *base = slash != NULL ? slash + 1 : path;
+    char other[PATH_MAX];
+    size_t n = strlen(base);
+
+    if (strncmp(name, base, n) == 0 && strncmp(name + n, TEMPORARY_INFIX, strlen(TEMPORARY_INFIX)) == 0 &&
+        snprintf(other, sizeof other, "%s%s", path, name + n) < (int)sizeof other)
+        disk_unlink(other);
+    return 0;
+}
+
 /* Several processes may write at once, so each has its own temporary file. */
-int dfs_key_write(const char *path, const struct dfs_key *k)
+static int write_file(const char *path, const struct dfs_key *k)
 {
     char temporary[PATH_MAX], copy[PATH_MAX];
     struct codec c = secret_writer();
 
-    snprintf(temporary, sizeof temporary, "%s.%08" PRIx32, path, rand_u32());
+    snprintf(temporary, sizeof temporary, "%s" TEMPORARY_INFIX "%08" PRIx32, path, rand_u32());
     snprintf(copy, sizeof copy, "%s", path);
     const char *dir = dirname(copy);
 
@@ -198,9 +214,21 @@ int dfs_key_write(const char *path, const struct dfs_key *k)
         rc = inherit_access(temporary, path, dir);
     if (rc == 0)
         rc = disk_rename(temporary, path);
-    if (rc == 0)
-        return disk_sync_folder(dir);
-    disk_unlink(temporary);
+    if (rc != 0) {
+        disk_unlink(temporary);
+        return rc;
+    }
+    disk_list(dir, remove_temporary, (void *)path);
+    return disk_sync_folder(dir);
+}
+
+/* Starts again if a process that finished first has removed the temporary file. */
+int dfs_key_write(const char *path, const struct dfs_key *k)
+{
+    int rc = DFS_ENOTFOUND;
+
+    for (int i = 0; i < WRITE_ATTEMPTS && rc == DFS_ENOTFOUND; i++)
+        rc = write_file(path, k);
     return rc;
 }
 

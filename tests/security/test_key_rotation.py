@@ -14,6 +14,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
+from kit.backup.mirror import stopping_at
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
@@ -80,6 +81,28 @@ def kills_at_every_step(c):
                 new = s.up().same_key()
                 c.equal(f'{len(killed)} killed in {phase}', (new != old, admits(s.leader(), old), key_of(watched).keys), (True, False, [new]))
         c.equal('the data', [n.read(fid) for n in s.converge().volume_nodes], [b'kept'] * 2)
+
+
+def a_kill_leaves_no_copy_of_the_keys(c, nth):
+    """A write of dfs.key has two renames, and the server is killed before one of them."""
+    def files():
+        return sorted(x.name for x in pathlib.Path(server.data).glob('dfs.key*'))
+
+    with KeyedCluster(o.dfs).up() as s:
+        server, (env, trace) = s.volume_nodes[0], stopping_at(nth, '*; rename */dfs.key.*')
+        backup = pathlib.Path(shutil.copy(key_path(server), key_path(server) + '.20240611'))
+        server.env = {**server.env, **env}
+        server.restart()
+        rotation = s.up().start_dfs(s[0], 'key', 'rotate')
+        s.wait('the write', lambda: server.proc_status('State') == 'T')
+        trace.unlink()
+        server.kill()
+        c.equal('the kill leaves a temporary file', len(files()), 3)
+        server.start()
+        rotation.communicate(timeout=2 * PATIENCE_S)
+        s.same_key()
+        s.end()
+        c.equal("only the operator's copy stays", files(), ['dfs.key', backup.name])
 
 
 def a_full_disk_stops_it(c):
@@ -284,5 +307,5 @@ checks = Checks()
 run_cases(checks, [no_request_fails, kills_at_every_step, a_full_disk_stops_it, a_hanging_disk_stops_it, absent_machines_return,
                    a_removed_node_stays_out, a_removed_node_is_missed_only_for_its_data, the_old_key_leaves_nothing_behind,
                    a_slow_batch_delete_loses_the_old_key, a_removed_master_cannot_mislead, all_removes_the_absent,
-                   a_configured_key_is_adopted], at_once=1)
+                   a_configured_key_is_adopted, (a_kill_leaves_no_copy_of_the_keys, 1), (a_kill_leaves_no_copy_of_the_keys, 2)], at_once=1)
 checks.done()
