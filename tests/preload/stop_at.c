@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <openssl/ssl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -139,4 +140,11 @@ ssize_t sendmsg(int fd, const struct msghdr *m, int flags)
     if (m->msg_iovlen > 0)
         reach_request(m->msg_iov[0].iov_base, m->msg_iov[0].iov_len);
     return NEXT(sendmsg)(fd, m, flags);
+}
+
+/* Sees a request before TLS encrypts it. */
+int SSL_write_ex(SSL *ssl, const void *p, size_t n, size_t *written)
+{
+    reach_request(p, n);
+    return NEXT(SSL_write_ex)(ssl, p, n, written);
 }
