@@ -225,7 +225,7 @@ def data_without_a_root_needs_force(c):
             if root.journal == journal:
                 s[0].delete(root.fid)
         s.stop()
-        empty_directory(s[0].mdir)
+        s[0].lose_log()
         s.up()
         time.sleep(40)
         status, text = s.run('journal', 'rebuild', '-now')

@@ -17,6 +17,7 @@ from kit.manual import commands
 from kit.nbd import Disks, Gateway
 from kit.repair.conversion import SEED, Load, certain, check_files, dats_of, fill, fill_and_seal, set_policy, told, wait_converted
 from kit.s3.servers import S3Cluster
+from kit.system import json_in
 from kit.vdisk.checker import DiskChecker
 from kit.vdisk.writer import Load as DiskLoad
 
@@ -131,6 +132,9 @@ def one_node_grows_to_three(c):
             for key, data in objects.items():
                 s3.put('photos', key, data).must()
         Disks(o.dfs, first.full).create('vm', 4 << 20, '000')
+        token = json_in(first.must('token', 'new', '-count=2', '-json'))['Token']
+        for node in others:
+            node.options.append(f'-join={token}')
         first.end()
         s.write_lists()
         s.up()
