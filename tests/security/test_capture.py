@@ -160,7 +160,7 @@ def early_sends_are_plain_like_others(c):
 
 
 def without_a_key_everything_is_found(c):
-    with site(None) as s:
+    with site(None, ['-master.generateKey=false']) as s:  # shows that the capture and the search can find every marker
         markers = CONTENT | NAMES | use_everything(c, s, [])
         c.equal('all is found', s.found(markers), set(markers))
 
