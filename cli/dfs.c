@@ -1,8 +1,8 @@
 /* main: finds the command, reads its options, runs it. */
 #include <errno.h>
 #include <fcntl.h>
-#include <sodium.h>
 #include <signal.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,6 +38,14 @@
 
 #define EXIT_USAGE 2
 
+/* Returns the volume server that the command calls instead of a master, or NULL.  That server can tell where the key is. */
+static const char *called_server(enum command_id cmd, int argc, char **argv)
+{
+    if (cmd == CMD_CLUSTER && argc > 1 && (strcmp(argv[0], "scrub") == 0 || strcmp(argv[0], "clear-disk") == 0))
+        return argv[1];
+    return (cmd == CMD_DISK_CLEAR || cmd == CMD_DISK_REPLACE) && argc > 0 ? argv[0] : NULL;
+}
+
 static int read_settings(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
     int rc = option_sources_read(c, cmd, argc, argv, rest);
@@ -64,9 +72,7 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         rc = security_start(c, command_for_security(cmd, argc - *rest, argv + *rest));
     if (rc == 0)
         rc = security_check_https(c, cmd);
-    bool names_server = (cmd == CMD_DISK_CLEAR || cmd == CMD_DISK_REPLACE) && *rest < argc;
-
-    return rc != 0 ? rc : machine_start_command(c, cmd, names_server ? argv[*rest] : NULL);
+    return rc != 0 ? rc : machine_start_command(c, cmd, called_server(cmd, argc - *rest, argv + *rest));
 }
 
 static int command_main(enum command_id cmd, int argc, char **argv)
@@ -254,7 +260,7 @@ int main(int argc, char **argv)
 {
     let_init_be_interrupted();
     reserve_standard_files();
-    setlinebuf(stderr); /* a message that is built in pieces still goes out in one write */
+    setlinebuf(stderr);       /* a message that is built in pieces still goes out in one write */
     signal(SIGCHLD, SIG_DFL); /* if it is inherited as ignored, waitpid() loses the exit status of children */
     if (argc > 0 && umount_helper_is_named(argv[0]))
         return umount_helper_run(argc, argv);
