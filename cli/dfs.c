@@ -1,8 +1,8 @@
 /* main: finds the command, reads its options, runs it. */
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <sodium.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -260,7 +260,7 @@ int main(int argc, char **argv)
 {
     let_init_be_interrupted();
     reserve_standard_files();
-    setlinebuf(stderr);       /* a message that is built in pieces still goes out in one write */
+    setlinebuf(stderr); /* a message that is built in pieces still goes out in one write */
     signal(SIGCHLD, SIG_DFL); /* if it is inherited as ignored, waitpid() loses the exit status of children */
     if (argc > 0 && umount_helper_is_named(argv[0]))
         return umount_helper_run(argc, argv);
