@@ -15,6 +15,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.nbd import Disks, Gateway
 from kit.network import Simulated
+from kit.security.machines import give_key
 from kit.system import run
 from kit.vdisk.relay import Relay
 from kit.wait import eventually
@@ -34,6 +35,7 @@ class Attached(contextlib.ExitStack):
         self.servers = [self.placed(self.cluster.add_server('r1', self.network.new_host())) for _ in range(2)]
         for server in self.servers if can_fill else []:
             simulation.disk_at(server.data)
+        give_key([self.master], self.servers)  # they would both copy the master's dfs.key, and the status would report them as clones
         self.disks = Disks(o.dfs, self.cluster.up().masters)
         self.disks.must('create', 'vm', '-size=64m', '-replication=001')
         self.gateways = [self.enter_context(self.placed(Gateway(o.dfs, self.cluster.masters, OPTIONS, name=x,

@@ -7,6 +7,7 @@ import contextlib
 import os
 import sys
 import time
+import unittest.mock
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import client, pace, simulation
@@ -109,7 +110,8 @@ def a_gateway_replaces_the_ids_of_an_excluded_server(c):
 
 
 def a_server_that_leaves_on_request_is_not_faulty(c):
-    with cluster(lambda *_: contextlib.nullcontext()) as site:  # the tests' client of gRPC has no TLS
+    # The tests' client of gRPC has no TLS, without which it cannot prove a key to another host.
+    with cluster(lambda *_: unittest.mock.patch.dict(os.environ, DFS_MASTER_GENERATEKEY='false')) as site:
         with Peer(f'{site[2].host}:{site[2].vgrpc}') as peer:
             peer.unary('/volume_server_pb.VolumeServer/VolumeServerLeave')
         work(site, SETTLE_S)
