@@ -77,7 +77,7 @@ class Node(Process):
         assert not self.running, f'{self} is already running'
         self.started = time.monotonic()
         self.spawn(self.command_line(*options))
-        self.key_file.directories += self.disks
+        self.key_file.directories += self.disks or [self.data]  # either may be named only in dfs.ini
         for observer in start_observers:
             observer(self)
         return self

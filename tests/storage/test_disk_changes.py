@@ -33,6 +33,13 @@ MOUNTS = contextlib.ExitStack()
 OUTCOME = 'options reloaded', 'options not reloaded'
 
 
+class DiskCluster(ReplicaCluster):
+    def up(self):
+        """A server that takes the key from its master's machine offers it to commands up to 2 s later, when it also records it."""
+        super().up().wait('the records of the key', lambda: all(os.path.exists(n.data + '/dfs.protection') for n in self.volume_nodes))
+        return self
+
+
 class Disk:
     """A mount point.  `path` is the data directory: the mount point itself, or one below it."""
 
@@ -125,7 +132,7 @@ def load(c, s, replications=('000', '001')):
 
 
 def a_disk_is_added_and_removed(c):
-    with ReplicaCluster(o.dfs) as s:
+    with DiskCluster(o.dfs) as s:
         a, b = (Host(s, v) for v in s.volume_nodes)
         first, new, spare = a.node.data, Disk('dfs'), Disk()
         s.up()
@@ -165,7 +172,7 @@ def a_disk_is_added_and_removed(c):
 
 
 def a_bad_directory_changes_nothing(c):
-    with ReplicaCluster(o.dfs) as s:
+    with DiskCluster(o.dfs) as s:
         a, first = Host(s, s.volume_nodes[0]), s.volume_nodes[0].data
         volume = volume_of(s.up().put(b'x'))
         good, read_only = Disk(), Disk()
@@ -194,7 +201,7 @@ def a_bad_directory_changes_nothing(c):
 
 
 def a_disk_of_fstab_must_be_mounted(c):
-    with ReplicaCluster(o.dfs, servers=1) as s:
+    with DiskCluster(o.dfs, servers=1) as s:
         a, disk, fstab = Host(s, s.volume_nodes[0]), Disk(name='a disk'), pathlib.Path(temp_dir(), 'fstab')
         dirs, check = [a.node.data, disk.path], [o.dfs, 'config', 'check', 'volume', f'-conf={a.ini}']
         fstab.write_text('tmpfs %s tmpfs noauto 0 0\n' % disk.mount_point.replace(' ', r'\040'))
@@ -209,7 +216,7 @@ def a_disk_of_fstab_must_be_mounted(c):
 
 
 def a_failed_disk_is_replaced(c, fault):
-    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']) as s:
+    with DiskCluster(o.dfs, master_options=['-repairDelay=1h']) as s:
         disk = Disk()
         a, _ = Host(s, s.volume_nodes[0], disk), Host(s, s.volume_nodes[1], Disk())
         a.can_fail(disk)
@@ -242,7 +249,7 @@ def a_failed_disk_is_replaced(c, fault):
 
 
 def a_drained_disk_is_replaced(c):
-    with ReplicaCluster(o.dfs) as s:
+    with DiskCluster(o.dfs) as s:
         old, other = Disk('dfs'), Disk()
         a, _ = Host(s, s.volume_nodes[0], old, other), Host(s, s.volume_nodes[1], Disk())
         s.up()
@@ -266,7 +273,7 @@ def a_drained_disk_is_replaced(c):
 
 
 def a_hanging_save_of_the_scrub_state_spares_the_next_disk(c):
-    with ReplicaCluster(o.dfs) as s:
+    with DiskCluster(o.dfs) as s:
         old, new = Disk(), Disk()
         a = Host(s, s.volume_nodes[0], old)
         a.can_fail(old)
@@ -286,7 +293,7 @@ def a_hanging_save_of_the_scrub_state_spares_the_next_disk(c):
 
 
 def corruption_outlasts_a_move_to_a_disk_that_cannot_save_the_scrub_state(c):
-    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']) as s:
+    with DiskCluster(o.dfs, server_options=['-scrubDays=0']) as s:
         old, new = Disk(), Disk()
         a = Host(s, s.volume_nodes[0], old)
         fid, *_ = s.up().put_together([b'x' * 10_000, *[b'intact'] * 20], '000', 'disk=ssd')  # a start checks the last records
@@ -308,7 +315,7 @@ def corruption_outlasts_a_move_to_a_disk_that_cannot_save_the_scrub_state(c):
 
 
 def the_last_replica_needs_force(c):
-    with ReplicaCluster(o.dfs, servers=1) as s:
+    with DiskCluster(o.dfs, servers=1) as s:
         disk = Disk('dfs')
         a = Host(s, s.volume_nodes[0], disk)
         a.can_fail(disk)
@@ -327,7 +334,7 @@ def the_last_replica_needs_force(c):
 
 
 def a_replacement_survives_restarts(c, masters, servers):
-    with ReplicaCluster(o.dfs, masters, servers) as s:
+    with DiskCluster(o.dfs, masters, servers) as s:
         disk = Disk()
         a = Host(s, s.volume_nodes[0], disk)
         fid = s.up().put(b'stays', '000', 'disk=hdd')
