@@ -17,6 +17,7 @@
 #include "needle/check.h"
 #include "net/keyring.h"
 #include "net/local_peer.h"
+#include "net/slow_links.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -38,6 +39,7 @@
 #define FAIR_MS        2000u /* how long a client may keep us waiting on a contended slot */
 #define LOG_EVERY_MS 5000u
 #define SECOND_KEY_MS 3000u /* how long a caller uses a connection for which the server lacked its first cluster key */
+#define SLOW_RECORD_MS 50u  /* a record that takes longer to arrive is part of a slow transfer */
 
 enum phase {
     AWAITING_WIRE, /* waiting for the client's first byte or for connect(); no OpenSSL memory yet */
@@ -66,7 +68,7 @@ struct session {
     struct sock_layer layer;
     struct sock *owner; /* NULL: the owner has closed it */
     struct tls_wire wire;
-    struct event timer; /* before OPEN, the timeout; then it wakes the owner for buffered data */
+    struct event timer; /* before OPEN, the timeout; then it wakes the owner for buffered data, or times an incomplete record */
     struct handshake_slot handshake_slot;
     struct self_connection offer;
     struct work step;
@@ -77,6 +79,7 @@ struct session {
     struct psk_exchange *psk; /* or NULL */
     struct held_write *held;
     uint64_t deadline_ms;
+    uint64_t partial_ms;                     /* when bytes last arrived for a record that is still incomplete, or 0 */
     uint64_t client_turn_ms, client_took_ms; /* when the current wait for the client began; the sum of earlier waits */
     uint32_t key_generation;                 /* keyring_generation() when its cluster key was last looked up */
     bool has_first_key;                      /* the result */
@@ -503,6 +506,16 @@ static void on_wire(evutil_socket_t, short what, void *arg)
     keep_waiting(s);
 }
 
+/* Notes that the peer was heard in a slow transfer.  The owner sees no byte of a record before it is complete, and would take a
+ * full link for a silent peer. */
+static void note_slow_record(const struct session *s)
+{
+    struct sockaddr_storage peer;
+
+    if (sock_other_name(s->wire.sock.fd, &peer) == 0)
+        slow_links_note((struct sockaddr *)&peer, RECORD_BYTES, SLOW_RECORD_MS, s->partial_ms);
+}
+
 static void on_timer(evutil_socket_t, short, void *arg)
 {
     struct session *s = arg;
@@ -511,6 +524,8 @@ static void on_timer(evutil_socket_t, short, void *arg)
         watch_time(s);
     else if (has_pending_event(s))
         wake_owner(s, true, s->phase == BROKEN);
+    else if (s->partial_ms != 0)
+        note_slow_record(s);
     keep_waiting(s);
 }
 
@@ -535,6 +550,16 @@ static void check_key(struct session *s)
 
 /* ---- receiving ---- */
 
+/* Starts the timer if a receive has ended inside a record.  Further bytes of the same record do not postpone it. */
+static void time_partial_record(struct session *s, bool has_completed_one)
+{
+    bool is_partial = !s->buffered && SSL_has_pending(s->ssl) == 1;
+
+    if (is_partial && (has_completed_one || s->partial_ms == 0 || !evtimer_pending(&s->timer, NULL)))
+        (void)set_timer(s, SLOW_RECORD_MS);
+    s->partial_ms = is_partial ? clock_mono_ms() : 0;
+}
+
 static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
 {
     size_t got = 0;
@@ -542,6 +567,8 @@ static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
     check_key(s);
     if (s->phase != OPEN)
         return result(s, 0);
+    uint64_t wire_bytes = BIO_number_read(SSL_get_rbio(s->ssl));
+
     s->wire.receives_left = n / RECORD_BYTES + SPARE_RECEIVES;
     s->recv_needs = IN;
     s->send_needs = OUT; /* this receive may consume what a send was waiting for */
@@ -562,6 +589,8 @@ static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
             break;
         }
     }
+    if (s->phase == OPEN && BIO_number_read(SSL_get_rbio(s->ssl)) > wire_bytes)
+        time_partial_record(s, got > 0);
     return result(s, got);
 }
 
