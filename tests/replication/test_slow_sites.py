@@ -162,7 +162,10 @@ def a_prefetched_chunk_waits_for_a_slow_one(c):
         s3 = gateway.client()
         s3.put(s3.create_bucket('photos'), 'large', content).must()
         s.network.limit([gateway, *s.volume_nodes], 1)
-        at_most(c, s, 'the download', 1.05, len(content), lambda: c.ok('its content', s3.get('photos', 'large').body == content))
+        # The gateway's leases and reports cross the link too, with about 6 KB/s.  That is 5 % of what the link carries meanwhile.
+        idle = s.crossings(len(content), lambda: time.sleep(len(content) * 8 / 1e6))
+        at_most(c, s, 'the download', round(1.02 + idle, 3), len(content),
+                lambda: c.ok('its content', s3.get('photos', 'large').body == content))
 
 
 def an_idle_node_that_rarely_runs_stays(c):
