@@ -88,6 +88,7 @@ def a_single_replica_is_doubled_by_hand(c):
         volume = volume_of(fid)
         first, = s.wait('its set', lambda: s.full(volume))
         second, = set(s.volume_nodes) - {first}
+        s.wait('its mark', pathlib.Path(second.data, 'dfs.cluster').exists)  # otherwise the copy would count as another cluster's
         for file in pathlib.Path(first.data).glob(f'{volume}.*'):
             shutil.copy(file, second.data)
         s.wait('a write', lambda: first.write(fid, b'new') == 201)
