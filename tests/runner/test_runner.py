@@ -253,7 +253,7 @@ def an_edit_selects_the_scripts_of_its_subject(c):
     c.equal('a script of any tier', scripts('tests/fs/test_placement.py'), {'fs/test_placement'})
     c.equal('every directory has subjects', [name for name in steps.MODULES if not changes.subjects_of(name + '/x.c')], [])
     c.equal('which exist', {name for names in changes.SUBJECTS_OF.values() for name in names} - set(steps.SUBJECTS), set())
-    c.equal('and so do the directories', [name for name in changes.SUBJECTS_OF if not pathlib.Path(ROOT, name).exists()], [])
+    c.equal('and so do the paths', [name for name in changes.SUBJECTS_OF if not any(pathlib.Path(ROOT).glob(name + '*'))], [])
 
 
 def a_step_needs_only_its_own_programs(c):

@@ -383,8 +383,8 @@ static void the_end_of_a_lost_name_leaves_its_file_alone(void **)
     remove_name(FS_ROOT_ID, "b", false);
     rig.now_ms += RIG_DAY_MS;
     remove_name(FS_ROOT_ID, "a", false);
-    rig_purge("b", false);
-    assert_int_equal(rig_count(rig_rows(FS_ROW_GARBAGE)), 2);
+    expect_change(rig_purge("b", false), 0, "b", EMLINK); /* it stays, because its file is in the trash under another name */
+    assert_int_equal(rig_count(rig_rows(FS_ROW_GARBAGE)), 3);
     rig_sweep();
     assert_true(rig_count(rig_rows(FS_ROW_GARBAGE)) == 1 && memory_map.retired_count == 0);
     assert_int_equal(rig_undo("a", 0, false)->n_changes, 1);
