@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Nodes that listen on all addresses, have no -ip, get their names late, or return at other addresses; a closed Raft port.
 Everything runs in network namespaces, with a hosts file in place of DNS.
+key: none, because its volume servers join from other hosts without a token, and many clusters share one port
 scale: asan"""
 import ast
 import contextlib
