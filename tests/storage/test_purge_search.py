@@ -70,7 +70,8 @@ class Store(GatewayStore):
         for path in *pathlib.Path(self[0].data).rglob('*'), *more_files:
             with contextlib.suppress(FileNotFoundError, IsADirectoryError):
                 file = path.read_bytes() if path.name != 'dfs.ballast' else b''
-                for content in (x for x in contents if x.is_in(file)):
+                # A checkpoint is padded with zeros, so its last byte can look like a tiny content in a block.
+                for content in (x for x in contents if x.is_in(file) and (path.suffix != '.ckp' or len(x.data) >= MARK_BYTES)):
                     found.setdefault(content, []).append(path.name)
         return found
 
