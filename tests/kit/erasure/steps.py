@@ -34,13 +34,13 @@ class Steps:
 
     def __init__(self, cluster):
         self.s, self.path = cluster, pathlib.Path(temp_dir(), 'stop-at')
-        self.library = preload('stop_at')
+        self.stop_at = preload('stop_at')
         for node in cluster.everybody():
             self.watch(node)
 
     def watch(self, node):
         """For a node that is added later."""
-        node.env = {**node.env, 'LD_PRELOAD': f"{self.library} {node.env.get('LD_PRELOAD', '')}", 'STOP_AT': str(self.path)}
+        node.env = {**node.env, 'LD_PRELOAD': f"{self.stop_at} {node.env.get('LD_PRELOAD', '')}", 'STOP_AT': str(self.path)}
 
     @contextlib.contextmanager
     def trap(self, pattern, nth=1):
