@@ -163,7 +163,7 @@ struct disk_location {
     struct space_share share;
     struct ballast ballast;
     _Atomic uint64_t garbage_bytes;                     /* space of dead records that can be freed when it is needed */
-    _Atomic uint64_t quarantine_bytes, redundant_bytes; /* space of replicas that were set aside: store_note_quarantine() */
+    _Atomic uint64_t quarantine_bytes, redundant_bytes; /* space of quarantined replicas: store_note_quarantine() */
     _Atomic uint64_t requested_bytes;                   /* room that store_request_room() has asked this directory to make */
     atomic_bool request_keeps_undo;
     _Atomic uint64_t delete_rejected_ms; /* when a delete last found no space; 0 = never */
