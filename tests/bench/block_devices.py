@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import time
+from collections.abc import Iterator
 
 import clients
 import commands
@@ -18,6 +19,7 @@ from kit.wait import wait_for
 from slowdisk import Unavailable, sh
 
 MIB, GIB = 1 << 20, 1 << 30
+DFS_KINDS = 'dfs', 'dfs-apart', 'baseline'  # the second has `dfs nbd` as a separate process, and the others `dfs server -nbd`
 QUIET_CORES, QUIET_LIMIT_S = 0.2, 5
 
 
@@ -26,14 +28,27 @@ def require(*programs):
         raise Unavailable('no ' + missing[0])
 
 
-def evict(directory):
-    """Removes the files below a directory from the page cache."""
+def flushed_files(directory: str) -> Iterator[int]:
+    """Yields a descriptor of each file below a directory."""
     os.sync()
     for path in glob.glob(os.path.join(directory, '**'), recursive=True):
         with contextlib.suppress(FileNotFoundError):  # a vacuum may have removed it
             if os.path.isfile(path):
                 with open(path, 'rb') as f:
-                    os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                    yield f.fileno()
+
+
+def evict(directory):
+    """Removes the files below a directory from the page cache."""
+    for fd in flushed_files(directory):
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def preload(directory: str, since_s: float) -> None:
+    """Reads the files below a directory into the page cache, if they have changed since that time."""
+    for fd in flushed_files(directory):
+        while os.fstat(fd).st_mtime >= since_s and os.read(fd, MIB):
+            pass
 
 
 def rate_until_flushed(count: int, rate: float) -> float:
@@ -162,6 +177,9 @@ class Gateway(servers.Running):
 
     def start(self):
         self.process.spawn(self.argv)
+        self.await_start()
+
+    def await_start(self) -> None:
         wait_for('the gateway', lambda: self.process.must_live() or 'nbd+unix://' in self.process.last_log_text())
 
     def disk(self, name, port=None):
@@ -187,6 +205,29 @@ class Gateway(servers.Running):
 
     def __exit__(self, *_):
         self.stop()
+
+
+class ServerWithGateway(Gateway):
+    """`dfs server -nbd`, which is the store of `setup` and its gateway in one process."""
+
+    def __init__(self, setup: servers.Setup) -> None:
+        self.setup, self.socket_path, self.port = setup, os.path.join(setup.folder(), 'server.sock'), free_port()
+        server = servers.start_store(setup, 'dfs', ['-nbd', f'-nbd.unix={self.socket_path}', f'-nbd.listen={servers.IP}:{self.port}'])
+        servers.Running.__init__(self, 'dfs', server.process, server.url)
+        self.argv = server.process.argv
+        self.await_start()
+
+
+def start_disk(stack: contextlib.ExitStack, setup: servers.Setup, kind: str, baseline: str | None, size_bytes: int) -> VirtualDisk:
+    """Returns the disk `bench` of a new store.  `kind` is one of DFS_KINDS, and only the first gets `setup` itself."""
+    if kind != 'dfs':
+        setup = servers.Setup(baseline if kind == 'baseline' else setup.dfs, setup.build, setup.mport + 40 * DFS_KINDS.index(kind))
+    if kind != 'dfs-apart':
+        return stack.enter_context(ServerWithGateway(setup)).create('bench', size_bytes)
+    server = stack.enter_context(store(setup))
+    disk = stack.enter_context(Gateway(setup)).create('bench', size_bytes)
+    disk.processes['server'] = server
+    return disk
 
 
 @contextlib.contextmanager

@@ -28,10 +28,10 @@ HEADING = 'All reference workloads on a virtual disk'
 METHOD = """These workloads run with their original tools and options, but with smaller files, for seconds, and once; each cell runs
 on both systems in turn. The published figures come from other hardware and other years, so they only describe the workload. Neither tool
 flushes. dfs flushes every write before it responds, while nbdkit leaves that to the kernel."""
-ON_EXT4 = """The first table is for one host: ext4 on a loop device on `nbdfuse`, over a dfs disk with one replica and no read cache, or over
-nbdkit's file plugin (`cache=none`). `nbdfuse` costs both sides more than the kernel's NBD client would. The servers' files leave the page
-cache before each fio run that reads; iozone reads what it has just written. dfs serves up to 64 MiB of recent small writes from memory,
-and repeated small reads from the volume server's page cache, so its reads of these small files are not all cold."""
+ON_EXT4 = """The first table is for one host: ext4 on a loop device on `nbdfuse`, over a disk of `dfs server -nbd` with one replica and no read
+cache, or over nbdkit's file plugin (`cache=none`). `nbdfuse` costs both sides more than the kernel's NBD client would. The servers' files
+leave the page cache before each run that reads. dfs serves up to 64 MiB of recent small writes from memory, and may serve repeated small
+reads from the volume server's page cache, so its reads of these small files are not all cold."""
 CURVE = """Sheepdog also publishes random reads against the hit ratio of its cache on an SSD: 230 to 250 IOPS without it, 40,000 to 50,000 when
 all reads hit, and sometimes less than without it below 80 %. Here fio's `nbd` engine reads 4 KiB at depth 10 from a disk of 512 MiB, and the
 size of the read cache sets the hit ratio. The cache and the volumes share one device, so a hit saves only the volume server's work.
@@ -39,7 +39,7 @@ Figures are medians of three alternating rounds."""
 FLUSHING = """Sheepdog's sequential write runs once more, also beside an nbdkit that flushes every write as dfs does (`fuamode=force`). Figures
 are medians of five alternating rounds."""
 FLUSHING_ROUNDS = 5
-KINDS = 'dfs', 'nbdkit', 'nbdkit-fua'  # the last one flushes every write
+KINDS = 'dfs', 'dfs-apart', 'nbdkit', 'nbdkit-fua'  # the last one flushes every write
 CELL_S, DISK_BYTES, CURVE_BYTES, CURVE_ROUNDS = 1, 4 * GIB, 512 * MIB, 3
 CUBEFS_PATTERNS = (('read', '128k'), ('write', '128k'), ('randread', '4k'), ('randwrite', '4k'))
 
@@ -57,6 +57,9 @@ class Target:
         shutil.rmtree(self.directory)
         return result
 
+    def make_cold(self) -> None:
+        block_devices.evict(self.server_directory)
+
     def fio(self, total_bytes, jobs, *options):
         """Returns the IOPS.  Files that are read or overwritten are written first."""
         files = [f'--numjobs={jobs}', f'--size={max(256, total_bytes // jobs >> 20 << 10)}k', '--group_reporting']
@@ -64,7 +67,7 @@ class Target:
         def run(directory):
             if '--rw=write' not in options:
                 fio.job_of(directory, '--rw=write', '--bs=256k', '--direct=1', '--end_fsync=1', *files)
-                block_devices.evict(self.server_directory)
+                self.make_cold()
             job = fio.job_of(directory, '--direct=1', *files, *options)
             return job['read']['iops'] + job['write']['iops']
         return self.run(run)
@@ -90,7 +93,7 @@ def sheepdog(targets, total_bytes):
                *in_turn(targets, lambda t, options=options: t.fio(2 * total_bytes, 1, *options)))
     for record, figure in published.SHEEPDOG_SEQUENTIAL.items():
         yield ('Sheepdog', f'sequential write / read, records of {record}', 'MiB/s', figure,
-               *in_turn(targets, lambda t, record=record: t.run(iozone.sequential, record, total_bytes // 2)))
+               *in_turn(targets, lambda t, record=record: t.run(iozone.sequential, record, total_bytes // 2, t.make_cold)))
 
 
 def cubefs(targets, total_bytes):
@@ -103,7 +106,7 @@ def cubefs(targets, total_bytes):
 
 
 def quobyte_and_beegfs(targets, total_bytes, threads):
-    results = in_turn(targets, lambda t: t.run(iozone.operations, '32k', threads, max(MIB, total_bytes // 2 // threads)))
+    results = in_turn(targets, lambda t: t.run(iozone.operations, '32k', threads, max(MIB, total_bytes // 2 // threads), t.make_cold))
     for op, figure in published.IOZONE[1, threads].items():
         yield ('Quobyte / BeeGFS', f"{op}, 32 KiB, 1 client, {threads} thread{'s' * (threads > 1)}", 'ops/s', figure, *(x[op] for x in results))
 
@@ -112,11 +115,9 @@ def quobyte_and_beegfs(targets, total_bytes, threads):
 def ext4_targets(setup, kinds, baseline=None):
     """Yields a Target for each of these KINDS, and for that other dfs program, by its name."""
     def start(kind):
-        if kind in ('dfs', 'baseline'):
-            own = setup if kind == 'dfs' else servers.Setup(baseline, setup.build, setup.mport + 80)
-            stack.enter_context(block_devices.store(own))
-            device = stack.enter_context(Gateway(own)).create('ext4', DISK_BYTES)
-            files = os.path.join(own.data, 'v')
+        if kind in block_devices.DFS_KINDS:
+            device = block_devices.start_disk(stack, setup, kind, baseline, DISK_BYTES)
+            files = os.path.join(device.directory, 'v')
         else:
             files = temp_dir('dfs-bench-')
             device = stack.enter_context(block_devices.nbdkit(files, DISK_BYTES, flushes=kind == 'nbdkit-fua'))
@@ -143,7 +144,7 @@ def comparison(o):
         block_devices.wait_until_quiet()
         for rw in 'randread', 'randrw':
             yield rw, kind, {'rate': target.fio(total_bytes, 1, *random_options(rw, 10, o.scale))}
-        for op, rate in zip(('write', 'read'), target.run(iozone.sequential, '512k', total_bytes // 2)):
+        for op, rate in zip(('write', 'read'), target.run(iozone.sequential, '512k', total_bytes // 2, target.make_cold)):
             yield op, kind, {'rate': rate}
     with ext4_targets(o.setup, KINDS, o.baseline) as targets:
         yield from report.in_rounds(o.rounds, targets, turn)
@@ -152,11 +153,10 @@ def comparison(o):
 def flushing_peer(setup, total_bytes):
     """Separates the cost of the flushes from that of dfs."""
     with contextlib.ExitStack() as stack:
-        server, gateway = stack.enter_context(block_devices.store(setup)), stack.enter_context(Gateway(setup))
-        devices, processes = {'dfs': gateway.create('flushed', GIB)}, {'dfs': [server, gateway]}
+        devices = {report.NAMES[kind]: block_devices.start_disk(stack, setup, kind, None, GIB) for kind in KINDS[:2]}
         for kind, flushes in ('nbdkit', False), ('nbdkit with flushes', True):
             devices[kind] = stack.enter_context(block_devices.nbdkit(temp_dir('dfs-bench-'), GIB, flushes))
-            processes[kind] = devices[kind].processes.values()
+        processes = {kind: device.processes.values() for kind, device in devices.items()}
         points = {kind: stack.enter_context(block_devices.ext4_on(device)) for kind, device in devices.items()}
 
         def write(kind):

@@ -22,7 +22,7 @@ import block_devices
 import headlines
 import rados
 import report
-from disk_speed_clusters import OneNode, Replicated, Site
+from disk_speed_clusters import Disk, Measured, OneNode, Replicated, Site
 from production_site import KIB, MIB, at_once, command
 from production_systems import BUCKET
 from report import Row
@@ -34,6 +34,7 @@ from kit.release import LAST_RELEASE, released_program
 from kit.system import has_namespaces, temp_dir
 
 PROGRAMS = 'dfs', 'baseline'
+APART = 'dfs-apart'  # a separate gateway on the first node of the cluster of dfs
 DISK_MIB, LOG_MIB = 384, 32
 SCATTERED_MIB = 96
 LINK_NODES, LINK_BYTES_PER_S, LINK_S = 6, 4e6 / 8, 5
@@ -135,6 +136,10 @@ OTHER_ROWS = {'S3 PUT 64 KiB': functools.partial(s3_requests, 'put'), 'S3 GET 64
 
 # ---- parts ----
 
+def own_disks(clusters: dict[str, Measured]) -> dict[str, Disk]:
+    return {kind: cluster.serve_disk(DISK_MIB * MIB) for kind, cluster in clusters.items()}
+
+
 class Bench:
     def __init__(self, options, network):
         self.o, self.network, self.records = options, network, [{}]
@@ -167,11 +172,12 @@ class Bench:
             self.records += report.in_turn(number, kinds, functools.partial(turn, number))
 
     def disk_rows(self, part, clusters, peers):
-        devices = {kind: cluster.serve_disk(cluster.site.machines[0], DISK_MIB * MIB) for kind, cluster in clusters.items()} | peers
+        devices = own_disks(clusters) | {APART: clusters['dfs'].serve_disk(DISK_MIB * MIB, clusters['dfs'].site.machines[0])} | peers
         for device in devices.values():
             fio(device, '--name=fill --rw=write --bs=1m --iodepth=8 --end_fsync=1')
             fio(device, '--name=connect --rw=randread --bs=64k --iodepth=32', 0.3)
         at_once(lambda cluster: cluster.measure_idle(), clusters.values())
+        clusters = clusters | {APART: clusters['dfs']}
         for row, load in LOADS.items():  # several jobs would take the lock of an RBD image from each other
             kinds = [kind for kind in devices if kind != 'ceph' or load.jobs.count('--name') == 1]
             self.measure(part, row, kinds, clusters, lambda kind, _, jobs=load.jobs: fio(devices[kind], jobs, self.o.seconds),
@@ -180,7 +186,7 @@ class Bench:
             return
         for kind, cluster in clusters.items():  # a snapshot stays scattered, whereas a scan would repair the disk
             fio(devices[kind], f'--name=scatter --rw=randwrite --bs=4k --iodepth=512 --size={SCATTERED_MIB}m')
-            devices[kind] = cluster.snapshot('scattered')
+            devices[kind] = devices[kind].snapshot('scattered')
             cluster.settle()
         scan = f'--name=job --rw=read --bs=1m --iodepth=8 --size={SCATTERED_MIB}m'
         self.measure(part, SCATTERED, [kind for kind in devices if kind != 'ceph'], clusters,
@@ -213,7 +219,7 @@ class Bench:
 
     def arrays(self, stack):
         clusters = self.start(stack, 3, 'arrays')
-        devices = {kind: cluster.serve_disk(cluster.site.machines[0], DISK_MIB * MIB) for kind, cluster in clusters.items()}
+        devices = own_disks(clusters)
         jobs = f'{LOG} --name=writes --rw=write --bs=512k {PAGES} --rate_iops=16'
         at_once(lambda device: (fio(device, '--name=first --rw=write --bs=1m --iodepth=8 --size=16m'), fio(device, jobs, 2)), devices.values())
         at_once(lambda cluster: cluster.measure_idle(), clusters.values())
@@ -224,10 +230,10 @@ class Bench:
             figures = fio(devices[kind], jobs + ' --ramp_time=1', LINK_S)
             return figures | {'share': figures['rate'] * 4 * KIB / (LINK_NODES * LINK_BYTES_PER_S * PAYLOAD_SHARE / REPLICAS)}
         clusters, jobs = self.start(stack, LINK_NODES), '--name=job --rw=randwrite --bs=4k --iodepth=32'
-        devices = {kind: cluster.serve_disk(cluster.site.fast_client, DISK_MIB * MIB) for kind, cluster in clusters.items()}
+        devices = {kind: cluster.serve_disk(DISK_MIB * MIB, cluster.site.fast_client) for kind, cluster in clusters.items()}
         for kind, cluster in clusters.items():  # a checkpoint would take the links for a long time, so none is due soon
             fio(devices[kind], jobs + ' --io_size=8m')
-            cluster.snapshot('warm')
+            devices[kind].snapshot('warm')
             cluster.measure_idle()
             for host in *cluster.site.machines, cluster.site.fast_client:
                 host.limit_link(host.links * LINK_BYTES_PER_S)
@@ -255,7 +261,7 @@ class Bench:
                 time.sleep(0.25)
                 return index_bytes(kind) == before > least
             least = index_bytes(kind) + RECORDS * INDEX_ENTRY_BYTES / 2
-            clusters[kind].snapshot(number)
+            devices[kind].snapshot(number)
             clusters[kind].wait('the deletes', have_ended)
             return {'requests': RECORDS}
 
@@ -263,12 +269,12 @@ class Bench:
             return sum(path.stat().st_size for path in clusters[kind].site.machines[0].data.parent.rglob('dfs-log_*.idx'))
         # A vacuum would shrink the indexes, and add its own CPU time and flushes.
         clusters = self.start(stack, 3, 'xfs', ['-master.vacuumIntervalSeconds=0'])
-        devices = {kind: cluster.serve_disk(cluster.site.machines[0], DISK_MIB * MIB) for kind, cluster in clusters.items()}
+        devices = own_disks(clusters)
         at_once(mount, clusters.values())
         for kind, cluster in clusters.items():
             untar(cluster, 0)
             fio(devices[kind], '--name=first --rw=write --bs=4k --size=64k')
-            cluster.snapshot('first')
+            devices[kind].snapshot('first')
         at_once(lambda cluster: cluster.measure_idle(), clusters.values())
         self.measure('xfs', DELETES, PROGRAMS, clusters, delete_records, write_records)
         self.measure('xfs', TAR, PROGRAMS, clusters, count_flushes)
@@ -304,11 +310,12 @@ def target_rows(r, tests):
 def tables(records):
     r = report.Records(records)
     tests = list(dict.fromkeys(x['test'] for x in r.rows if 'figures' in x))
-    kinds = *PROGRAMS, 'nbdkit', 'ceph'
+    kinds = 'dfs', APART, 'baseline', 'nbdkit', 'ceph'
     rates = [[test[1], CLUSTERS[test[0]], *(r.figure(test, kind, 'rate') for kind in kinds),
               *(r.figure(test, kind, 'cpu_us') for kind in PROGRAMS)] for test in tests]
     return [*report.table_of(target_rows(r, tests)), '', 'Requests a second, and microseconds of CPU time for each request:', '',
-            *report.table(['load', 'cluster', *kinds, 'CPU of dfs', 'CPU of the baseline'], rates), '', *report.not_measured(r)]
+            *report.table(['load', 'cluster', *(report.NAMES.get(x, x) for x in kinds), 'CPU of dfs', 'CPU of the baseline'], rates), '',
+            *report.not_measured(r)]
 
 
 def comparisons(records):
@@ -357,7 +364,8 @@ def main():
         failures = list(report.in_turn(0, o.parts, run_part))
     method = (f'{report.machine_text(report.machine(tempfile.gettempdir()))} The baseline is {report.dfs_version(o.baseline)}. '
               f'Figures are medians of {o.rounds} interleaved round(s), and the details of a ratio are its range. fio is the client of '
-              'every disk. dfs and Ceph flush every write before they respond, and nbdkit only when fio asks. '
+              'every disk. `dfs server -nbd` serves the disks, except over slow links and in the column of the separate gateway. '
+              'dfs and Ceph flush every write before they respond, and nbdkit only when fio asks. '
               '[DESIGN.md](DESIGN.md#disks-for-databases) has the method.')
     report.publish(o.results, 'Virtual disks for databases', method, tables(bench.records + failures))
     if o.results:

@@ -69,11 +69,15 @@ class Site:
 
 
 class Disk(block_devices.NbdDevice):
-    """An export of a cluster's gateway."""
+    """An export of one of a cluster's gateways."""
 
-    def __init__(self, cluster, export):
-        super().__init__(cluster.home, cluster.home / 'nbd.sock', export)
-        self.cluster = cluster
+    def __init__(self, cluster: Measured, socket_path: pathlib.Path, export: str) -> None:
+        super().__init__(str(cluster.home), socket_path, export)
+        self.cluster, self.socket_path, self.export = cluster, socket_path, export
+
+    def snapshot(self, name: object) -> Disk:
+        self.cluster.command(self.cluster.dfs, 'nbd', 'snapshot', f'{self.export}@{name}')
+        return Disk(self.cluster, self.socket_path, f'{self.export}@{name}')
 
     def make_cold(self):
         for node in self.cluster.site.machines:
@@ -87,16 +91,20 @@ class Measured(production_systems.System):
     """Its CPU time is that of the nodes, the gateway and the mount, beyond what they use when they are idle."""
     idle_cores = 0
 
-    def serve_disk(self, host, size_bytes):
-        self.wait('a disk', lambda: self.succeeds(self.dfs, 'nbd', 'create', 'vm', f'-size={size_bytes}'))
-        options = '-dir=gateway', f'-unix={self.home}/nbd.sock', *self.sharing_options('vm')
-        self.clients.append(self.spawn('nbd', [*host.wrap, self.dfs, 'nbd', *options]))
-        self.wait_for_socket(self.home / 'nbd.sock')
-        return Disk(self, 'vm')
+    def node_options(self, machine: Host) -> list[str]:
+        gateway = '-nbd', f'-nbd.unix={self.home}/own.sock', *(f'-nbd.{x[1:]}' for x in self.sharing_options('own'))
+        return [*gateway * (machine is self.site.machines[0]), *self.options.server_option]
 
-    def snapshot(self, name):
-        self.command(self.dfs, 'nbd', 'snapshot', f'vm@{name}')
-        return Disk(self, f'vm@{name}')
+    def serve_disk(self, size_bytes: int, host: Host | None = None) -> Disk:
+        """The first node's server serves the disk, or else a separate gateway on `host`."""
+        name = 'apart' if host else 'own'
+        socket_path = self.home / f'{name}.sock'
+        self.wait('a disk', lambda: self.succeeds(self.dfs, 'nbd', 'create', name, f'-size={size_bytes}'))
+        if host:
+            options = '-dir=gateway', f'-unix={socket_path}', *self.sharing_options(name)
+            self.clients.append(self.spawn('nbd', [*host.wrap, self.dfs, 'nbd', *options]))
+        self.wait_for_socket(socket_path)
+        return Disk(self, socket_path, name)
 
     def cpu_s(self):
         used = sum(process_cpu_s(process.pid) for process in self.server_processes() + self.clients)
@@ -124,7 +132,7 @@ class OneNode(Measured):
     def join(self, machines):
         node, = machines
         self.serve(node, self.dfs, 'server', f'-ip={node.host}', f'-dir={node.data}', f'-whiteList={self.site.subnet}',
-                   '-volume.diskReads=fast', '-volume.diskFlushes=fast')
+                   '-volume.diskReads=fast', '-volume.diskFlushes=fast', *self.node_options(node))
         self.share_generated_key(node.data)
 
 

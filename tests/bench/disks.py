@@ -21,7 +21,7 @@ import fio
 import rados
 import report
 import servers
-from block_devices import GIB, MIB, Gateway
+from block_devices import DFS_KINDS, GIB, MIB, Gateway
 from kit.nbd import Client
 from kit.network import Namespaces
 from kit.process import Process
@@ -121,12 +121,10 @@ def comparison(o):
 
     def start(kind):
         directory = temp_dir('dfs-bench-')
-        if kind in ('dfs', 'baseline'):
-            own = setup if kind == 'dfs' else servers.Setup(o.baseline, setup.build, setup.mport + 80)
-            store = server if kind == 'dfs' else stack.enter_context(block_devices.store(own))
-            gateway = stack.enter_context(Gateway(own))
-            unix[kind], tcp[kind] = gateway.create('bench', sizes.disk), gateway.disk('bench', gateway.port)
-            unix[kind].processes['server'] = tcp[kind].processes['server'] = store
+        if kind in DFS_KINDS:
+            disk = block_devices.start_disk(stack, setup, kind, o.baseline, sizes.disk)
+            unix[kind], tcp[kind] = disk, disk.gateway.disk('bench', disk.gateway.port)
+            tcp[kind].processes = disk.processes
         elif kind == 'ceph':
             unix[kind] = block_devices.RbdImage(stack.enter_context(rados.Ceph(directory, setup.other + 10)), sizes.disk)
         elif kind == 'nbdkit':
@@ -154,9 +152,9 @@ def comparison(o):
         return ((test, kind, {'iops': rate / MIB}) for test in ('write-1m', 'write-1m-tcp'))
 
     with contextlib.ExitStack() as stack:
-        server = stack.enter_context(block_devices.store(setup))
-        yield from report.in_turn(0, ['ceph', 'dfs', *['baseline'] * bool(o.baseline), 'nbdkit', 'null'], start)
+        yield from report.in_turn(0, ['ceph', 'dfs', 'dfs-apart', *['baseline'] * bool(o.baseline), 'nbdkit', 'null'], start)
         if o.whole:
+            server = unix['dfs'].gateway
             cached = stack.enter_context(Gateway(setup, 'cached', sizes.disk * 5 // 4)).create('cached', sizes.disk)
             cached.processes['server'] = server
             cached.fill(sizes.disk)
@@ -173,14 +171,14 @@ def comparison(o):
                 if o.whole and test == 'write-4k-1':
                     yield record(test, 'needle', number, needle_write, setup, sizes, server)
         yield from in_turn('overwrite', 0, overwrite_each_block, unix, ['null', 'ceph'])  # Ceph would take minutes
-        for kind in unix.keys() & {'dfs', 'baseline'}:
+        for kind in unix.keys() & DFS_KINDS:
             unix[kind].gateway.restart()
         for number in range(o.rounds):
             yield from in_turn('read-1m-overwritten', number, sequential_read, unix, ['null', 'ceph'])
 
 
-CPU = """The next table has the CPU time for one request, in microseconds. dfs moves each byte through two sockets, and nbdkit through one.
-The CPU floor is the ratio that dfs would reach if its two processes and fio kept all cores busy, and nothing else needed one. A load that
+CPU = """The next table has the CPU time for one request, in microseconds. A separate gateway moves each byte through a second socket.
+The CPU floor is the ratio that dfs would reach if its server and fio kept all cores busy, and nothing else needed one. A load that
 uses few cores waits for the disk. The read cache's file leaves the page cache too, and its row is compared with the cold reads of nbdkit."""
 
 
@@ -190,10 +188,10 @@ def details(r):
         return test, kind, 'figures', 'iops'
     cpu = []
     for test in (*LOADS, 'read-1m-overwritten'):
-        ours = [r.figure(test, 'dfs', name + '_us') for name in ('nbd', 'server', 'fio')]
-        theirs = [r.figure(test, 'nbdkit', name + '_us') for name in ('nbd', 'fio')]
+        ours, theirs = ([r.figure(test, kind, name + '_us') for name in ('nbd', 'fio')] for kind in ('dfs', 'nbdkit'))
+        apart = [r.figure(test, 'dfs-apart', name + '_us') for name in ('nbd', 'server', 'fio')]
         if None not in ours + theirs:
-            cpu.append([test, ours, theirs, r.figure(test, 'dfs', 'iops') * sum(ours) / 1e6,
+            cpu.append([test, ours, apart, theirs, r.figure(test, 'dfs', 'iops') * sum(ours) / 1e6,
                         report.quotient(os.cpu_count() * 1e6, sum(ours) * r.figure(test, 'nbdkit', 'iops'))])
     needle = iops('write-4k-1', 'needle')
     round_trips = r.ratio(needle, iops('write-4k-1', 'null'))
@@ -203,7 +201,7 @@ def details(r):
             Row('random read 4 KiB from the read cache, dfs : nbdkit', 0.8, r.ratio(iops('read-4k', 'dfs-cached'), iops('read-4k', 'nbdkit')),
                 False, detail=f"hit ratio {cell(r.figure('read-4k', 'dfs-cached', 'hit_ratio'))}"),
             *(Row(f'share of the blocks that {x} had overwritten', None, r.figure('overwrite', x, 'share')) for x in ('dfs', 'nbdkit'))]
-    head = 'load', 'dfs: gateway / volume server / fio', 'nbdkit / fio', 'cores that dfs uses', 'CPU floor of dfs : nbdkit'
+    head = 'load', 'dfs / fio', 'separate gateway / volume server / fio', 'nbdkit / fio', 'cores that dfs uses', 'CPU floor of dfs : nbdkit'
     return [report.paragraph(CPU), '', *report.table(head, cpu), '', *report.table_of(row for row in rows if row.value is not None)]
 
 

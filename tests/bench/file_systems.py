@@ -32,8 +32,9 @@ METHOD = 'The systems and the method are those of [Shared file systems](#shared-
 CUBEFS = """CubeFS's fio lines (`psync`, `direct=1`, one file for each process) run once, on {mib} MiB in all. Sequential loads pass over
 them once, random ones stop after one pass or a second, and writes end with `fsync`. The processes are threads of one fio. Each cell has
 the IOPS of dfs with so many of them on each mount, and the ratio to the better peer."""
-IOZONE = """The iozone lines of Quobyte and BeeGFS (32 KiB, `-I`, with `-e` for a final `fsync`) run once, on {mib} MiB in all. iozone reads
-on the mount that has written. The published figures come from other hardware and other years, so they only describe the workload."""
+IOZONE = """The iozone lines of Quobyte and BeeGFS (32 KiB, `-I`, with `-e` for a final `fsync`) run once, on {mib} MiB in all. iozone writes
+data that does not compress, and reads it on the same mount, after the servers' files were loaded into the page cache. The published figures
+come from other hardware and other years, so they only describe the workload."""
 FLOORS = """On the disk itself, the cheapest durable write takes {flush_ms:.2f} ms. So one process that waits for its flushes cannot exceed
 {changes:,.0f} changes of a name a second, or {files:,.0f} new files with content. fio writes a new file there at {rate:,.0f} times 128 KiB
 a second, with a final `fsync`."""
@@ -191,10 +192,11 @@ def cubefs_table(o, systems):
 
 def iozone_lines(system, total_bytes, mounts, threads, random=True):
     """One iozone serves all mounts.  The phases of several would not coincide, so their rates could not be added."""
-    file_bytes = max(MIB, total_bytes // mounts // threads)
+    file_bytes, began_s = max(MIB, total_bytes // mounts // threads), time.time()
     with system.directories(mounts, mounts) as paths:
         files = [os.path.join(directory, str(i)) for i in range(threads) for directory in paths()]
-        rates = iozone.operations(paths()[0], '32k', len(files), file_bytes, '-e', random=random, files=files)
+        rates = iozone.operations(paths()[0], '32k', len(files), file_bytes, lambda: system.make_warm(began_s), '-e', random=random,
+                                  files=files)
         return rates | (iozone.flushed_writes(paths()[0], 32, len(files), file_bytes, random, files) if system.awaits_flush else {})
 
 

@@ -44,8 +44,11 @@ class Dfs(systems.Dfs):
     has_tls = False
 
     def start(self) -> None:
-        self.serve(self.site, self.dfs, *server_options(self.site), '-s3', f'-s3.port={S3_PORT}', '-fs')
+        self.serve(self.site, self.dfs, *server_options(self.site), '-s3', f'-s3.port={S3_PORT}', '-fs', '-nbd')
         self.wait('the server', self.is_healthy)
+
+    def start_disk_gateway(self) -> None:
+        pass  # the server has one
 
 
 class Seaweedfs(systems.Seaweedfs):

@@ -182,9 +182,12 @@ class Dfs(System):
     def disk_url(self):
         url = 'nbd://127.0.0.1/vm'
         self.command(self.dfs, 'nbd', 'create', 'vm', '-size=64g')
-        self.clients.append(self.spawn('nbd', [self.dfs, 'nbd', f'-master={self.masters}', '-dir=gateway', *self.sharing_options('vm')]))
+        self.start_disk_gateway()
         self.wait('the disk', lambda: self.succeeds('nbdinfo', url))
         return url
+
+    def start_disk_gateway(self) -> None:
+        self.clients.append(self.spawn('nbd', [self.dfs, 'nbd', f'-master={self.masters}', '-dir=gateway', *self.sharing_options('vm')]))
 
 
 class DfsFast(Dfs):

@@ -61,7 +61,7 @@ def nginx_version():
 
 NAMES = {'dfs': 'dfs', 'dfs-off': 'dfs `-writeCache off`', 'dfs-none': 'dfs `-durability none`', 'weed': 'SeaweedFS',
          'weed-fsync': 'SeaweedFS `fsync=true`', 'nginx': 'nginx', 'floor': 'minimal server', 'baseline': 'baseline',
-         'ceph': 'Ceph', 'nbdkit-fua': 'nbdkit `fuamode=force`'}
+         'dfs-apart': 'separate gateway', 'ceph': 'Ceph', 'nbdkit-fua': 'nbdkit `fuamode=force`'}
 OPERATIONS = ('write', 'read', 'assign', 'lookup')
 ERROR_CHARS_MAX = 100  # on a page; an error may quote a server's log
 

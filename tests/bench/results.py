@@ -34,9 +34,9 @@ from slowdisk import Unavailable
 ROOT = pathlib.Path(servers.ROOT)
 # name: (function that yields the records, seconds that it takes on two cores)
 SECTIONS = {
-    's3': (s3.comparison, 315), 'blobs': (writes.comparison, 200), 'disks': (disks.comparison, 205), 'mounts': (file_systems.comparison, 450),
+    's3': (s3.comparison, 315), 'blobs': (writes.comparison, 200), 'disks': (disks.comparison, 260), 'mounts': (file_systems.comparison, 450),
     'slow_disk': (special.comparison, 70), 'erasure': (erasure.comparison, 90), 'reference': (reference.comparison, 70),
-    'disk_reference': (disk_reference.comparison, 110), 'mount_reference': (file_systems.reference, 300),
+    'disk_reference': (disk_reference.comparison, 145), 'mount_reference': (file_systems.reference, 300),
 }
 MINUTES, STOP_S, SMOKE_SCALE = 35, 15, 0.05
 

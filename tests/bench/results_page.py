@@ -13,6 +13,7 @@ import published
 import report
 import s3
 import s3_servers
+from block_devices import DFS_KINDS
 from headlines import ONE_NODE, Comparison
 from kit.system import ROOT, WEED_VERSION
 from report import NAMES, Row, text_of
@@ -97,7 +98,8 @@ TABLES = [
           """fio uses a disk of 512 MiB over a Unix socket or TCP, and Ceph (one OSD) through librbd without its cache. nbdkit serves a local
           file with `cache=none`, and flushes only when fio asks; Ceph flushes every write. Reads come from the disk. Requests of 1 MiB are
           sequential at depth 8, with a flush after 8 writes. nbdkit overwrites blocks, but dfs appends, which is slower on this disk. So the
-          floor of writes is fio's flushed direct writes to a new file. That of reads is nbdkit's null plugin, which stores nothing.""",
+          floor of writes is fio's flushed direct writes to a new file. That of reads is nbdkit's null plugin, which stores nothing.
+          dfs is `dfs server -nbd`, and the separate gateway is `dfs nbd` beside a `dfs server`.""",
           'requests/s', ('nbdkit', 'ceph'),
           [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 2.5}),
            Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2},
@@ -148,7 +150,7 @@ TABLES = [
     Table('Reference workloads on a virtual disk', 'disk_reference',
           """Sheepdog 0.7.4 ran on six nodes with one SATA disk each. Here fio and iozone use ext4 on `nbdfuse`. Neither tool flushes, so nbdkit
           flushes only with `fuamode=force`, and then for every write, as dfs does. The rounds use the same disks, so nbdkit may overwrite
-          blocks, whereas dfs always appends. Small reads may come from the memory of dfs.""",
+          blocks, whereas dfs always appends. The servers' files leave the page cache before each load that reads.""",
           'load', ('nbdkit-fua', 'nbdkit'),
           [*(Line(f'{what}, 4 KiB, depth 10, IOPS', rw, targets, published=published.SHEEPDOG_RANDOM[rw, 10], publisher='Sheepdog',
                   unequal=('nbdkit',) * (rw == 'randrw'))
@@ -157,9 +159,10 @@ TABLES = [
              for op, figure in zip(('write', 'read'), published.SHEEPDOG_SEQUENTIAL['512k'].split(' / ')))]),
     Table('Reference workloads on a mount', 'mount_reference',
           """CubeFS's fio lines run with 16 processes. The iozone lines (32 KiB) run with one thread as published for Quobyte / BeeGFS, and
-          with 15 threads on each of 3 mounts as for BeeGFS. Writes end with `fsync`. fio reads from the disk, and iozone what it has just
-          written. By default both peers ignore that `fsync`, and `weed mount` serves direct reads from a cache of its own. So the *fair*
-          columns time each write until the server's files are flushed, and `weed mount` has `-cacheCapacityMB=0` there.""",
+          with 15 threads on each of 3 mounts as for BeeGFS. Writes end with `fsync`. iozone's data does not compress. All servers
+          read from the disk for fio, and from their page cache for iozone. By default both peers ignore that `fsync`, and `weed mount`
+          serves direct reads from a cache of its own. So the *fair* columns time each write until the server's files are flushed, and
+          `weed mount` has `-cacheCapacityMB=0` there.""",
           'operations/s', (*(f'{x}, fair' for x in UNFLUSHED_MOUNTS), *UNFLUSHED_MOUNTS),
           [*(mount_line(f'{rw} {block}', rw, figures[2], 'CubeFS') for (rw, block), figures in published.CUBEFS.items()),
            *(mount_line(op, f'{op} 1', published.IOZONE[1, 1][op], 'Quobyte / BeeGFS')
@@ -191,7 +194,7 @@ class Result:
     def __init__(self, table, line, r):
         self.table, self.line = table, line
         self.reference = REFERENCE_HEADLINES.get((table.section, line.test))
-        found = {kind: values for kind in ('dfs', 'baseline', *table.peers, *table.floors)
+        found = {kind: values for kind in (*DFS_KINDS, *table.peers, *table.floors)
                  if (values := dict(r.values(line.test or line.what, kind, 'figures', line.field or table.field)))}
         compared = [set(values) for kind, values in found.items() if kind not in table.floors]
         shared = set.intersection(*compared) if compared else set()
@@ -254,7 +257,7 @@ def section(table, saved):
     if not (rows := results_of(table, saved)):
         return ['', '## ' + table.heading, '', 'This was not measured.']
     has_published, count = table.lines[0].published is not None, max(len(x.rounds.get('dfs', ())) for x in rows)
-    kinds = 'dfs', *['baseline'] * any('baseline' in x.medians for x in rows), *table.peers
+    kinds = *(kind for kind in DFS_KINDS if kind == 'dfs' or any(kind in x.medians for x in rows)), *table.peers
     head = [table.unit, *['published'] * has_published, *map(name_of, kinds), 'ratio', *['floor'] * bool(table.floors)]
     cells = [[x.line.label, *[x.line.published] * has_published, *map(x.figure, kinds), x.ratio_text(),
               *[x.floors()] * bool(table.floors)] for x in rows]

@@ -68,7 +68,10 @@ class Dfs(Cluster):
         self.serve(machine, self.dfs, 'server', f'-ip={machine.host}', f'-dir={machine.data}', *role, f'-whiteList={self.site.subnet}',
                    f'-volume.journalDir={machine.ssd}/journal', *verdicts,
                    '-fs', '-s3', f'-s3.port={S3_PORT}', '-s3.cert.file=tls/node.crt', '-s3.key.file=tls/node.key',
-                   *self.options.server_option)
+                   *self.node_options(machine))
+
+    def node_options(self, _machine: object) -> list[str]:
+        return self.options.server_option
 
     def has_all_nodes(self):
         return run([self.dfs, 'node', 'ls'], cwd=self.home, env=self.env)[1].count(':8080') >= len(self.joined)

@@ -65,6 +65,9 @@ class FileSystem:
     def make_cold(self):
         block_devices.evict(self.directory)
 
+    def make_warm(self, since_s: float) -> None:
+        block_devices.preload(self.directory, since_s)
+
     def flushed(self) -> FileSystem:
         other = copy.copy(self)
         other.awaits_flush = True
