@@ -75,6 +75,11 @@ bench-disk-speed: deps-reference ## compare disks for databases with the last re
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/disk_speed.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
+# For OPTIONS, see own_node.py -h.
+bench-own-node: deps-reference ## compare the disks and mounts of `dfs server` with their targets and the last release (7 minutes, as root)
+	@$(SUBMAKE) dfs
+	@python3 tests/bench/own_node.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
+
 bench-regions: ## compare clusters over several data centers (4 minutes, as root); ROWS=a,b selects
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
 	@python3 tests/bench/regions.py --build $(B) $(ROWS:%=--rows %) $(OPTIONS)
