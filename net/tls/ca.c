@@ -31,19 +31,28 @@ static bool extend(X509 *cert, X509 *issuer, int nid, const char *value)
     return ok;
 }
 
+static bool set_subject(X509 *cert, struct bytes name)
+{
+    int name_n = name.n < ub_common_name ? (int)name.n : ub_common_name;
+    X509_NAME *subject = X509_NAME_new();
+    bool ok = subject != NULL &&
+              X509_NAME_add_entry_by_NID(subject, NID_commonName, MBSTRING_UTF8, (const void *)name.p, name_n, -1, 0) == 1 &&
+              X509_set_subject_name(cert, subject) == 1;
+
+    X509_NAME_free(subject);
+    return ok;
+}
+
 static bool begin(struct identity *id, struct bytes name, uint32_t days)
 {
     time_t now = (time_t)clock_wall_s();
-    int name_n = name.n < ub_common_name ? (int)name.n : ub_common_name;
     X509 *c = id->cert = X509_new();
 
     id->key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
     return c != NULL && id->key != NULL && X509_set_version(c, X509_VERSION_3) == 1 && X509_set_pubkey(c, id->key) == 1 &&
            ASN1_INTEGER_set_uint64(X509_get_serialNumber(c), rand_u64() | 1) == 1 &&
            X509_time_adj_ex(X509_getm_notBefore(c), -BACKDATED_DAYS, 0, &now) != NULL &&
-           X509_time_adj_ex(X509_getm_notAfter(c), (int)days, 0, &now) != NULL &&
-           X509_NAME_add_entry_by_NID(X509_get_subject_name(c), NID_commonName, MBSTRING_UTF8, (const void *)name.p, name_n, -1,
-                                      0) == 1;
+           X509_time_adj_ex(X509_getm_notAfter(c), (int)days, 0, &now) != NULL && set_subject(c, name);
 }
 
 static bool sign(X509 *cert, const struct identity *ca)
@@ -130,10 +139,14 @@ bool ca_issue_for_server(const struct identity *ca, const char *hosts, uint32_t 
 
 bool ca_has_issued(X509 *cert)
 {
-    char issuer[sizeof CA_NAME + 1];
+    const X509_NAME *issuer = X509_get_issuer_name(cert);
+    int at = X509_NAME_get_index_by_NID(issuer, NID_commonName, -1);
 
-    return X509_NAME_get_text_by_NID(X509_get_issuer_name(cert), NID_commonName, issuer, sizeof issuer) > 0 &&
-           strcmp(issuer, CA_NAME) == 0 && X509_check_host(cert, "localhost", 0, 0, NULL) == 1;
+    if (at < 0)
+        return false;
+    const ASN1_STRING *name = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(issuer, at));
+    return bytes_eq(bytes_of(ASN1_STRING_get0_data(name), (size_t)ASN1_STRING_length(name)), BYTES_LIT(CA_NAME)) &&
+           X509_check_host(cert, "localhost", 0, 0, NULL) == 1;
 }
 
 int identity_write(const struct identity *id, bool key, const char *path)
