@@ -39,6 +39,7 @@ class Clients:
                 self.directories[name] = installer()
             except Exception as error:
                 c.ok(f'{name} is installed', False, repr(error))
+        programs.nginx_program()  # may download it, which needs the network
         if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0 or run(['ip', 'link', 'set', 'lo', 'up'])[0] != 0:
             sys.exit('cannot create a network namespace; run this test as root')
 
