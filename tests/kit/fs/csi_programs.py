@@ -10,7 +10,7 @@ from kit.system import ROOT, temp_dir
 CACHE = pathlib.Path(ROOT, 'build/csi')
 OWNER = 'github.com/kubernetes-csi'
 # The versions of the sidecars are those of conf/container/csi.yaml.
-MODULES = {'csi-sanity': ('csi-test/v5', 'v5.6.0'), 'csi-provisioner': ('external-provisioner/v5', 'v5.3.0'),
+MODULES = {'csi-sanity': ('csi-test/v5', 'v5.7.0'), 'csi-provisioner': ('external-provisioner/v5', 'v5.3.0'),
            'csi-resizer': ('external-resizer', 'v1.14.0'), 'csi-snapshotter': ('external-snapshotter/v8', 'v8.3.0'),
            'snapshot-controller': ('external-snapshotter/v8', 'v8.3.0')}
 SNAPSHOT_API = 'external-snapshotter/client/v8', 'v8.2.0'

@@ -19,7 +19,7 @@ DEPENDENCY = '<dependency><groupId>{}</groupId><artifactId>{}</artifactId><versi
 
 def boto3_directory():
     """The directory of `aws`, and of a `python3` that has boto3."""
-    return venv_with('boto3', 'boto3', '1.45.15', 'awscli==1.46.3') + '/bin'
+    return venv_with('boto3', 'boto3', '1.45.16', 'awscli==1.46.3') + '/bin'
 
 
 def arrow_directory():
@@ -102,12 +102,12 @@ def hadoop_directory():
 
 def java_directory():
     """This and the next two are the directories of a program `sdk`, from tests/s3/clients."""
-    return maven_directory('sdk-java', ['software.amazon.awssdk:s3:2.59.7'], 'sdk', 'Sdk', {'Sdk.java': (SOURCES / 'Sdk.java').read_text()},
+    return maven_directory('sdk-java', ['software.amazon.awssdk:s3:2.61.10'], 'sdk', 'Sdk', {'Sdk.java': (SOURCES / 'Sdk.java').read_text()},
                            'javac -cp "lib/*" Sdk.java')
 
 
 def go_directory():
-    modules = ' '.join('github.com/aws/aws-sdk-go-v2/' + x for x in ('config@v1.33.26', 'service/s3@v1.116.1', 'feature/s3/manager@v1.23.28'))
+    modules = ' '.join('github.com/aws/aws-sdk-go-v2/' + x for x in ('config@v1.33.26', 'service/s3@v1.119.10', 'feature/s3/manager@v1.23.28'))
     return built_directory('sdk-go', {'sdk.go': (SOURCES / 'sdk.go').read_text()},
                            f'go mod init sdk; go get {modules}; go build -buildvcs=false -gcflags="all=-N -l"')
 
@@ -121,7 +121,7 @@ def issuer_directory():
     """The directory of `issuer`, which is a certified OIDC provider."""
     return built_directory('issuer',
                            {'issuer': '#!/usr/bin/env node\n' + (SOURCES / 'issuer.mjs').read_text(), 'package.json': '{"type": "module"}'},
-                           'npm install --silent --no-audit oidc-provider@9.13.3')
+                           'npm install --silent --no-audit oidc-provider@9.18.0')
 
 
 def iceberg_directory():
