@@ -16,18 +16,22 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/debian/dfs
 doc=$root/usr/share/doc/dfs
+units=$root/usr/lib/systemd/system
+rules=$root/usr/lib/udev/rules.d
 
-MAKEFLAGS='' make -s install PROGRAM="$program" DESTDIR="$root" prefix=/usr zshdir=share/zsh/vendor-completions
+# /lib and /sbin are links into /usr since Debian 12, and Debian 13 forbids a package to use them.
+MAKEFLAGS='' make -s install PROGRAM="$program" DESTDIR="$root" prefix=/usr helperdir=/usr/sbin zshdir=share/zsh/vendor-completions
+ln -sf ../bin/dfs "$root/usr/sbin/mount.dfs" # Debian wants a relative link within /usr
 # Debian requires a stripped program.  Debuggers and systemd-coredump find the names of its functions in .gnu_debugdata.
 objcopy --only-keep-debug "$root/usr/bin/dfs" "$work/symbols"
 strip --strip-debug "$work/symbols"
 xz "$work/symbols"
 objcopy --strip-all --remove-section=.comment --add-section .gnu_debugdata="$work/symbols.xz" "$root/usr/bin/dfs"
-mkdir -p "$root/DEBIAN" "$root/lib/systemd/system" "$root/lib/udev/rules.d" "$root/usr/share/dfs" "$2"
-mv "$doc"/*.service "$root/lib/systemd/system"
-mkdir "$root/lib/systemd/system/multi-user.target.wants"
-ln -s ../dfs-shutdown.service "$root/lib/systemd/system/multi-user.target.wants"
-mv "$doc"/*.rules "$root/lib/udev/rules.d"
+mkdir -p "$root/DEBIAN" "$units" "$rules" "$root/usr/share/dfs" "$2"
+mv "$doc"/*.service "$units"
+mkdir "$units/multi-user.target.wants"
+ln -s ../dfs-shutdown.service "$units/multi-user.target.wants"
+mv "$doc"/*.rules "$rules"
 sed -e 's#^;dir = \./data$#dir = /data/dfs#' -e 's#empty, \./data is#empty, /var/lib/dfs is#' conf/dfs.ini >"$root/usr/share/dfs/dfs.ini"
 gzip -9nr "$root/usr/share/man"
 install -m 0644 conf/package/copyright "$doc"
@@ -42,7 +46,7 @@ END
 for script in preinst postinst prerm postrm; do
     install "conf/package/$script.sh" "$root/DEBIAN/$script"
 done
-(cd "$root" && find lib usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)
+(cd "$root" && find usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)
 
 touch "$work/debian/control"
 libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/dfs")

@@ -31,7 +31,8 @@ def lintian_finds_nothing(c):
     c.ok('no error', status == 0, text)
     print(text, end='')
     c.ok('the README', './usr/share/doc/dfs/README.md\n' in output('dpkg-deb', '--contents', PACKAGE))
-    c.ok('the helper of mount(8)', './sbin/mount.dfs -> /usr/bin/dfs' in output('dpkg-deb', '--contents', PACKAGE))
+    c.ok('the helper of mount(8)', './usr/sbin/mount.dfs -> ../bin/dfs' in output('dpkg-deb', '--contents', PACKAGE))
+    c.equal('everything is below /usr, as Debian 13 requires', os.listdir(TOP), ['usr'])
 
 
 def it_names_its_release(c):
@@ -117,6 +118,8 @@ def it_upgrades_the_last_release(c):
         c.equal('the file', node.type(f'dfs download {fid} >/dev/null; cat a.txt'), 'hello')
         c.equal('dfs.ini, and the files of the package',
                 (node.path('/etc/dfs/dfs.ini').read_text(), node.type('dpkg --verify dfs')), (options, ''))
+        c.equal('the helpers of mount(8)', node.type('realpath -e /sbin/mount.dfs /sbin/mount.fuse.dfs /sbin/umount.fuse.dfs').split(),
+                ['/usr/bin/dfs'] * 3)
 
 
 if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
