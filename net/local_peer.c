@@ -21,7 +21,7 @@ bool peer_is_local(int fd, const struct sockaddr_storage *peer)
 {
     struct sockaddr_storage own;
 
-    return sock_name(fd, &own) != -1 && is_same_host(&own, peer);
+    return fd == SOCK_NO_DESCRIPTOR || (sock_name(fd, &own) != -1 && is_same_host(&own, peer));
 }
 
 bool peer_is_on_this_machine(int fd, const struct sockaddr *peer)

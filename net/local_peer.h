@@ -6,7 +6,8 @@
 
 #include "net/addr.h"
 
-/* Whether `peer`, the other end of that socket, has the same address as this end. */
+/* Whether `peer`, the other end of that socket, has the same address as this end.  That holds for SOCK_NO_DESCRIPTOR, which
+ * stands for a connection in memory. */
 bool peer_is_local(int fd, const struct sockaddr_storage *peer);
 /* The same, or it is a loopback address.  Such a connection does not leave this machine. */
 bool peer_is_on_this_machine(int fd, const struct sockaddr *peer);

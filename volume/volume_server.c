@@ -33,6 +33,7 @@
 #include "volume/health/volume_status.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/holder/holder.h"
+#include "volume/http/guests.h"
 #include "volume/legacy/legacy_watch.h"
 #include "volume/legacy_shards/legacy_shards.h"
 #include "volume/maintenance/auto_vacuum.h"
@@ -86,6 +87,7 @@ struct volume_server {
     struct shard_client *shard_client;
     struct shard_content shard_content;
     struct data_path data;
+    struct guests guests;
     struct local_reads local_reads;
     struct legacy_watch *legacy;
     struct legacy_shards *legacy_shards;
@@ -264,7 +266,7 @@ static int open_store(struct volume_server *s, const struct discovery *found)
 static int new_loops(struct volume_server *s)
 {
     uint32_t count = s->node.o.loops + (s->node.o.connections_per_ip != 0 ? s->node.o.loops : 0);
-    s->data.loops = calloc(count, sizeof *s->data.loops);
+    s->data.loops = calloc(count + GUESTS_MAX, sizeof *s->data.loops);
     s->loop_list = calloc(count, sizeof *s->loop_list);
     if (s->data.loops == NULL || s->loop_list == NULL)
         return DFS_ENOMEM;
@@ -386,9 +388,13 @@ static int new_health(struct volume_server *s)
     return rc != 0 ? rc : timeline_new(s->control, &volume_page_history, &s->health, &s->health.timeline);
 }
 
+static int prepare_guest(struct guests *all, struct loop *loop);
+
 static void connect_data_path(struct volume_server *s)
 {
-    local_reads_init(&s->local_reads, &s->data);
+    s->guests.data = &s->data;
+    s->guests.prepare = prepare_guest;
+    local_reads_init(&s->local_reads, &s->data, &s->guests);
     local_store_set(&s->local_reads.store);
     s->data.node = &s->node;
     s->data.store = s->store;
@@ -505,8 +511,6 @@ static int new_clients(struct vs_loop *l)
 
 static int attach_http_loop(struct volume_server *s, struct vs_loop *l)
 {
-    if ((uint32_t)loop_index(l->loop) >= s->node.o.loops)
-        thread_lower_priority();
     int rc = new_clients(l);
     if (rc == 0)
         rc = volume_lookup_new(l->loop, s->asker, &l->lookup);
@@ -524,12 +528,23 @@ static int attach_http_loop(struct volume_server *s, struct vs_loop *l)
 }
 
 /* What each loop does first, on its own thread. */
+static int attach_loop(struct volume_server *s, struct loop *loop)
+{
+    int rc = store_loop_attach(s->store, loop);
+    return rc == 0 && loop != s->control ? attach_http_loop(s, &s->data.loops[loop_index(loop)]) : rc;
+}
+
 static void on_attach(struct loop_call *call, void *arg)
 {
     struct volume_server *s = arg;
-    struct loop *loop = loop_current();
-    int rc = store_loop_attach(s->store, loop);
-    loop_call_end(call, rc == 0 && loop != s->control ? attach_http_loop(s, &s->data.loops[loop_index(loop)]) : rc);
+    if (loop_index(loop_current()) >= (int)s->node.o.loops)
+        thread_lower_priority();
+    loop_call_end(call, attach_loop(s, loop_current()));
+}
+
+static int prepare_guest(struct guests *all, struct loop *loop)
+{
+    return attach_loop(CONTAINER_OF(all, struct volume_server, guests), loop);
 }
 
 static int start_loops(struct volume_server *s)
@@ -819,6 +834,11 @@ static void stop_loops(struct volume_server *s)
     }
 }
 
+static uint32_t loops_and_guests(const struct volume_server *s)
+{
+    return s->data.loop_count + guests_count(&s->guests);
+}
+
 /* Requests may still be held by the store or by calls to others: those end first, then the ports close what is left. */
 static void free_ports(struct volume_server *s)
 {
@@ -832,11 +852,11 @@ static void free_ports(struct volume_server *s)
     work_pool_free(s->health.scanner);
     holder_stop(s->holder);
     s->data.images = s->data.pool = s->data.inflaters = s->fence_writer = s->health.scanner = NULL;
-    for (uint32_t i = 0; i < s->data.loop_count; i++)
+    for (uint32_t i = 0; i < loops_and_guests(s); i++)
         id_source_stop(s->data.loops[i].ids);
     if (s->store != NULL)
         store_stop(s->store);
-    for (uint32_t i = 0; i < s->data.loop_count; i++) {
+    for (uint32_t i = 0; i < loops_and_guests(s); i++) {
         struct http_client *clients[] = {s->data.loops[i].client, s->data.loops[i].deletes, s->data.loops[i].relays};
         vs_read_loop_stop(&s->data.loops[i]);
         shard_reader_stop(s->data.loops[i].shards);
@@ -846,7 +866,7 @@ static void free_ports(struct volume_server *s)
             if (clients[k] != NULL)
                 http_client_stop(clients[k]); /* what ends with one may still turn to another */
     }
-    for (uint32_t i = 0; i < s->data.loop_count; i++)
+    for (uint32_t i = 0; i < loops_and_guests(s); i++)
         if (s->data.loops[i].loop != NULL)
             loop_run_posted(s->data.loops[i].loop); /* a put may have to return to the loop of its request */
     for (size_t i = 0; i < ARRAY_LEN(s->ports); i++)
@@ -889,7 +909,7 @@ void volume_server_free(struct volume_server *s)
     rpc_server_free(s->grpc);
     volume_lookup_asker_free(s->asker);
     fid_turns_free(s->data.turns);
-    for (uint32_t i = 0; i < s->data.loop_count; i++) {
+    for (uint32_t i = 0; i < loops_and_guests(s); i++) {
         struct vs_loop *l = &s->data.loops[i];
         http_client_free(l->client);
         http_client_free(l->deletes);
@@ -909,7 +929,7 @@ void volume_server_free(struct volume_server *s)
         store_free(s->store);
     /* This joins the last thread of the server, which reads the cluster key.  What threads share is released only below. */
     grpc_caller_free(s->caller);
-    for (uint32_t i = 0; i < s->data.loop_count; i++)
+    for (uint32_t i = 0; i < loops_and_guests(s); i++)
         loop_free(s->data.loops[i].loop);
     if (s->control != NULL)
         loop_free(s->control);

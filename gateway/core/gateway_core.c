@@ -12,9 +12,11 @@
 #include "net/client/master_lists.h"
 #include "net/health/file_error.h"
 #include "net/health/request_results.h"
+#include "net/http/http_local.h"
 #include "net/http/http_server.h"
 #include "net/http/http_workers.h"
 #include "net/listener.h"
+#include "net/local_store.h"
 #include "net/sys/cgroup.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -66,6 +68,7 @@ static void open_client(void *arg)
     struct gateway_core *core = arg;
     char current[MASTER_LIST_MAX];
     const char *listed = master_list_current(core->options->masters, current);
+    struct local_store *store = local_store_get();
     struct http_client_options http;
     char error[OBJECT_ERROR_MAX] = "most of their names do not resolve";
     uint64_t more;
@@ -83,6 +86,8 @@ static void open_client(void *arg)
         object_client_open(&core->objects, core->masters.data, false, &http, error) == 0) {
         master_client_set_given(core->objects.masters, core->options->masters);
         http_client_set_workers(core->objects.http, core->workers);
+        if (store != NULL)
+            http_client_set_local(core->objects.http, store->attach(store));
         use_own_admin_port(core);
         master_client_set_polling(core->objects.masters);
         if (core->awaited_by != NULL)

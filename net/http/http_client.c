@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_client_tls.h"
+#include "net/http/http_local.h"
 #include "net/http/http_retry.h"
 #include "net/load/tenant.h"
 #include "net/sys/cpu_shortage.h"
@@ -614,7 +615,7 @@ static int peer_get(struct http_client *c, const struct addr *addr, struct clien
     struct client_peer *peer = c->last_peer;
     if (peer == NULL || !addr_same(&peer->addr, addr)) {
         peer = c->buckets[addr_hash(addr)];
-        while (peer != NULL && (peer->is_encrypted || !addr_same(&peer->addr, addr)))
+        while (peer != NULL && (peer->is_encrypted || peer->is_local || !addr_same(&peer->addr, addr)))
             peer = peer->next;
         int rc = peer == NULL ? peer_new(c, addr, &peer) : 0;
         if (rc != 0)
@@ -649,6 +650,25 @@ static int choose_twin(struct client_peer **peer)
     (*peer)->is_encrypted = true;
     adopt_sockets(*peer, &plain->to);
     return 0;
+}
+
+/* Replaces a resolved peer by its twin for the calls that this thread serves itself. */
+static int choose_local_twin(struct client_peer **peer)
+{
+    struct client_peer *plain = *peer;
+    int rc = plain->local == NULL ? peer_new(plain->client, &plain->addr, &plain->local) : 0;
+
+    if (rc != 0)
+        return rc;
+    *peer = plain->local;
+    (*peer)->is_local = true;
+    adopt_sockets(*peer, &plain->to);
+    return 0;
+}
+
+void http_client_set_local(struct http_client *c, struct http_local *l)
+{
+    c->local = l;
 }
 
 /* The twin that calls to `name` have used, if there is one. */
@@ -750,7 +770,11 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
         return rc;
     if (peer->to.count == 0)
         return DFS_ENOTFOUND;
-    if (!req->may_be_plain && (rc = choose_twin(&peer)) != 0)
+    if (c->local != NULL && req->offload == NULL && c->local->suits(c->local, req))
+        rc = choose_local_twin(&peer);
+    else if (!req->may_be_plain)
+        rc = choose_twin(&peer);
+    if (rc != 0)
         return rc;
     struct http_call *call = call_alloc(c);
     if (call == NULL)

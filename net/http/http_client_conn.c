@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_client_internal.h"
+#include "net/http/http_local.h"
 #include "net/slow_links.h"
 #include "net/sys/sock_source.h"
 #include "net/tls/tls.h"
@@ -215,7 +216,7 @@ static void conn_send(struct client_conn *conn)
     }
     if (!sock_wait_send(&conn->sock, blocked))
         conn->send_failed = true;
-    if (conn->client->foreign_host == NULL && !wheel_pending(&conn->timeout))
+    if (conn->client->foreign_host == NULL && !conn->peer->is_local && !wheel_pending(&conn->timeout))
         wheel_set(&conn->client->wheel, &conn->timeout, ACK_WATCH_FIRST_MS);
 }
 
@@ -279,6 +280,24 @@ static struct client_conn *open_channel(struct client_peer *peer)
     sock_wait_recv(&conn->sock, true); /* cannot fail on a channel */
     conn->peer = peer;
     conn->used = true; /* as a kept connection, the one that carries it may have been closed unnoticed */
+    all_add(conn);
+    return conn;
+}
+
+/* Returns a connection in memory to the server that this thread hosts, or NULL. */
+static struct client_conn *open_local(struct client_peer *peer)
+{
+    struct client_conn *conn = conn_alloc(peer->client);
+
+    if (conn == NULL)
+        return NULL;
+    conn->peer = peer;
+    sock_init(&conn->sock, loop_base(peer->client->o.loop), SOCK_NO_DESCRIPTOR, on_recv, on_send, conn);
+    if (!http_local_connect(peer->client->local, &conn->sock, conn_peer(conn))) {
+        conn_recycle(conn);
+        return NULL;
+    }
+    sock_wait_recv(&conn->sock, true); /* cannot fail on a pair */
     all_add(conn);
     return conn;
 }
@@ -361,7 +380,7 @@ static int conn_connect(struct client_conn *conn)
 void client_conn_open(struct client_peer *peer, struct http_call *call)
 {
     struct http_client *c = peer->client;
-    struct client_conn *conn = call->multiplex && !call->fresh ? open_channel(peer) : NULL;
+    struct client_conn *conn = peer->is_local ? open_local(peer) : call->multiplex && !call->fresh ? open_channel(peer) : NULL;
     int rc;
 
     if (conn != NULL) {
@@ -369,8 +388,8 @@ void client_conn_open(struct client_peer *peer, struct http_call *call)
         conn_begin(conn);
         return;
     }
-    if ((conn = conn_alloc(c)) == NULL) {
-        client_call_fail_later(call, DFS_ENOMEM);
+    if (peer->is_local || (conn = conn_alloc(c)) == NULL) {
+        client_call_fail_later(call, peer->is_local ? DFS_EUNAVAILABLE : DFS_ENOMEM);
         return;
     }
     conn->peer = peer;

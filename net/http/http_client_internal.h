@@ -156,9 +156,9 @@ struct client_peer {
     char host_text[ADDR_TEXT_MAX];
     size_t host_n;
     struct addr_sockets to; /* none: a name that was not resolved */
-    /* Calls that the cluster key encrypts have a peer of their own, which only its plain twin leads to. */
-    struct client_peer *encrypted;
-    bool is_encrypted;
+    /* Calls that the cluster key encrypts have a peer of their own, which only its plain twin leads to.  So have local calls. */
+    struct client_peer *encrypted, *local;
+    bool is_encrypted, is_local;
     bool is_unreached;      /* no connection was established since the last attempt began */
     bool is_tls_rejected;   /* that is why */
     bool ignores_syn;       /* the last attempt got no response, so further ones cost no handshakes */
@@ -193,6 +193,7 @@ struct http_client {
     struct loop_timer failed_timer;
     TAILQ_HEAD(, http_call) failed_calls, waiting_calls, offloaded_calls, free_calls;
     struct http_workers *workers; /* or NULL */
+    struct http_local *local;     /* or NULL */
     LIST_HEAD(, client_conn) free_conns;
     struct client_conn *all_conns;
     struct client_peer *last_peer;

@@ -157,14 +157,15 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     bool with_proofs = with_credentials && keyring_count() != 0 && encryption_allows_proof(&peer->addr);
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
     bool with_tenant = req->tenant != NULL && tenant_is_of_gateway(bytes_str(req->tenant));
+    bool may_multiplex = req->multiplex && !peer->is_local;
 
     need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINE_MAX : 0);
-    need += req->multiplex ? sizeof MUX_OFFER_LINE : 0;
+    need += may_multiplex ? sizeof MUX_OFFER_LINE : 0;
     need += req->asks_progress ? sizeof PROGRESS_OFFER_LINE : 0;
     need += with_tenant ? sizeof TENANT_LINE_START "\r\n" + strlen(req->tenant) : 0;
-    call->multiplex = req->multiplex && need + body_bytes <= MUX_MESSAGE_MAX;
+    call->multiplex = may_multiplex && need + body_bytes <= MUX_MESSAGE_MAX;
     call->large_bytes = 0;
-    if (req->multiplex && !call->multiplex && need + body_bytes <= MUX_REQUEST_MAX)
+    if (may_multiplex && !call->multiplex && need + body_bytes <= MUX_REQUEST_MAX)
         call->large_bytes = (uint32_t)(need + body_bytes);
     call->offers_mux = call->multiplex || (call->large_bytes != 0 && peer->mux == NULL); /* an older server would not take it */
     if (!ARRAY_RESERVE(call->text, call->text_cap, max_u64(need, 512)))

@@ -7,7 +7,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_local.h"
 #include "net/sys/clock.h"
+#include "net/sys/sock_pair.h"
 
 #define LONG_STEP_MS 2u
 
@@ -530,6 +532,36 @@ void conn_open(struct http_lane *lane, int fd, const struct sockaddr_storage *pe
     conn_run(c);
 }
 
+/* Counts and creates a connection that the listener has not seen.  Returns NULL if memory runs out. */
+static struct http_conn *conn_admit(struct http_lane *lane, const struct sockaddr_storage *peer)
+{
+    struct ip_quota *quota = &lane->server->ip_quota;
+
+    ip_quota_acquire(quota, ip_quota_bucket(quota, peer));
+    lane_opened(lane);
+    return conn_new(lane, peer);
+}
+
+/* The server's flag is read, and not the lane's, because a lane that was added late gets no message to drain. */
+bool http_local_connect(struct http_local *l, struct sock *client, const union addr_socket *from)
+{
+    struct sockaddr_storage peer = {0};
+
+    memcpy(&peer, from, addr_socket_len(from));
+    struct http_conn *c = l->lane->server->draining ? NULL : conn_admit(l->lane, &peer);
+
+    if (c == NULL)
+        return false;
+    sock_init(&c->sock, loop_base(l->lane->loop), SOCK_NO_DESCRIPTOR, on_readable, on_writable, c);
+    c->is_detected = true;
+    bool is_joined = sock_pair_join(client, &c->sock);
+
+    if (!is_joined)
+        conn_kill(c, false);
+    conn_run(c);
+    return is_joined;
+}
+
 /* ---- multiplexing ---- */
 
 bool conn_may_multiplex(const struct http_lane *lane, const struct sockaddr_storage *peer)
@@ -543,13 +575,10 @@ bool conn_may_multiplex(const struct http_lane *lane, const struct sockaddr_stor
 static bool on_channel(void *arg, const struct sock *carrier, struct mux_channel *channel)
 {
     struct http_lane *lane = arg;
-    struct ip_quota *quota = &lane->server->ip_quota;
     struct sockaddr_storage peer;
     if (sock_other_name(carrier->fd, &peer) == -1 || !conn_may_multiplex(lane, &peer))
         return false;
-    ip_quota_acquire(quota, ip_quota_bucket(quota, &peer));
-    lane_opened(lane);
-    struct http_conn *c = conn_new(lane, &peer);
+    struct http_conn *c = conn_admit(lane, &peer);
     if (c == NULL)
         return false;
     mux_attach(channel, &c->sock, on_readable, on_writable, c);

@@ -105,6 +105,8 @@ struct lane_stats {
 struct http_lane {
     struct http_server *server;
     struct loop *loop;
+    bool is_local;                /* it serves only the calls of its own thread (http_local.h) */
+    struct http_lane *next_local; /* in the server's list */
     struct conn_list waiting[WAIT_QUEUES];
     struct loop_timer sweep;
     uint32_t sweep_ms;
@@ -144,9 +146,10 @@ struct http_server {
     struct http_server_options opts;
     struct listener *listener;
     uint32_t connections; /* of all lanes; atomic */
-    bool draining;
+    _Atomic bool draining;
     uint32_t lane_count;
     struct http_lane *lanes;
+    _Atomic(struct http_lane *) local_lanes; /* each adds itself at the front, and none is removed */
     struct ip_quota ip_quota;
 };
 

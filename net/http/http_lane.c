@@ -122,7 +122,7 @@ static void choose_sweep(struct http_lane *lane)
  * A request that waits for a disk or a peer ends that, since each of its wakeups could cost a busy neighbor's time slice. */
 void lane_update_wakeup(struct http_lane *lane, bool has_responded)
 {
-    if (lane->server->opts.low_priority_loops == 0)
+    if (lane->server->opts.low_priority_loops == 0 || lane->is_local)
         return;
     uint64_t now_ms = loop_now_ms(lane->loop), now_ns = now_ms * NS_PER_MS;
 

@@ -2,11 +2,13 @@
 #include "net/http/http_server.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_conn.h"
+#include "net/http/http_local.h"
 #include "net/sys/log.h"
 
 void http_server_options_init(struct http_server_options *o)
@@ -147,6 +149,26 @@ int http_server_new(const struct http_server_options *o, struct http_server **ou
     return 0;
 }
 
+int http_server_add_local(struct http_server *s, struct loop *loop, struct http_local *l)
+{
+    struct http_lane *lane = l->lane = calloc(1, sizeof *lane);
+
+    if (lane == NULL)
+        return DFS_ENOMEM;
+    lane_init(lane, s, loop);
+    lane->is_local = true;
+    do
+        lane->next_local = s->local_lanes;
+    while (!atomic_compare_exchange_weak(&s->local_lanes, &(struct http_lane *){lane->next_local}, lane));
+    return 0;
+}
+
+/* Walks over all lanes, beginning at s->lanes.  The local ones come last. */
+static struct http_lane *next_lane(const struct http_server *s, struct http_lane *lane)
+{
+    return lane->is_local ? lane->next_local : lane + 1 < s->lanes + s->lane_count ? lane + 1 : s->local_lanes;
+}
+
 uint16_t http_server_port(const struct http_server *s)
 {
     return listener_port(s->listener);
@@ -158,8 +180,8 @@ void http_server_drain(struct http_server *s)
     if (s->draining)
         return;
     s->draining = true;
-    for (uint32_t i = 0; i < s->lane_count; i++)
-        loop_post(s->lanes[i].loop, &s->lanes[i].drain_msg);
+    for (struct http_lane *lane = s->lanes; lane != NULL; lane = next_lane(s, lane))
+        loop_post(lane->loop, &lane->drain_msg);
 }
 
 uint32_t http_server_connections(const struct http_server *s)
@@ -170,8 +192,8 @@ uint32_t http_server_connections(const struct http_server *s)
 void http_server_stats(const struct http_server *s, struct http_server_stats *out)
 {
     *out = (struct http_server_stats){.connections = http_server_connections(s)};
-    for (uint32_t i = 0; i < s->lane_count; i++) {
-        const struct lane_stats *l = &s->lanes[i].stats;
+    for (struct http_lane *lane = s->lanes; lane != NULL; lane = next_lane(s, lane)) {
+        const struct lane_stats *l = &lane->stats;
         out->requests += __atomic_load_n(&l->requests, __ATOMIC_RELAXED);
         out->bad_requests += __atomic_load_n(&l->bad_requests, __ATOMIC_RELAXED);
         out->refused += __atomic_load_n(&l->refused, __ATOMIC_RELAXED);
@@ -182,21 +204,34 @@ void http_server_stats(const struct http_server *s, struct http_server_stats *ou
     }
 }
 
+uint64_t http_server_local_requests(const struct http_server *s)
+{
+    uint64_t count = 0;
+
+    for (const struct http_lane *lane = s->local_lanes; lane != NULL; lane = lane->next_local)
+        count += __atomic_load_n(&lane->stats.requests, __ATOMIC_RELAXED);
+    return count;
+}
+
 void http_server_free(struct http_server *s)
 {
     if (s == NULL)
         return;
     bool all = true;
     listener_free(s->listener);
-    for (uint32_t i = 0; i < s->lane_count; i++) {
-        loop_run_posted(s->lanes[i].loop); /* sockets on their way, results of work elsewhere */
-        all &= lane_release(&s->lanes[i]);
+    for (struct http_lane *lane = s->lanes; lane != NULL; lane = next_lane(s, lane)) {
+        loop_run_posted(lane->loop); /* sockets on their way, results of work elsewhere */
+        all &= lane_release(lane);
     }
     for (uint32_t i = 0; i < s->lane_count; i++)
         loop_signal_release(&s->lanes[i].evict);
     if (!all) {
         log_error("the HTTP server was freed with requests in progress: their memory is not released");
         return;
+    }
+    for (struct http_lane *lane = s->local_lanes, *next; lane != NULL; lane = next) {
+        next = lane->next_local;
+        free(lane);
     }
     free(s->lanes);
     free(s);

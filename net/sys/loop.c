@@ -21,6 +21,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/cpu_shortage.h"
+#include "net/sys/loop_guest.h"
 #include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 
@@ -49,6 +50,7 @@ struct loop {
     uint32_t hook_count;
     struct loop_hook hooks[LOOP_HOOKS_MAX];
 
+    struct loop *guest, *host; /* loop_guest.h */
     int index;
     char name[ROLL_CALL_NAME_BYTES];
     pthread_t thread;
@@ -93,9 +95,9 @@ static void ignore_sigpipe(void)
     }
 }
 
-int loop_new(const char *name, struct loop **out)
+static int create(const char *name, struct loop *host, struct loop **out)
 {
-    int rc;
+    int rc = 0;
     struct loop *loop = aligned_alloc(alignof(struct loop), sizeof *loop);
     if (loop == NULL)
         return DFS_ENOMEM;
@@ -105,7 +107,11 @@ int loop_new(const char *name, struct loop **out)
     strncpy(loop->name, name, sizeof loop->name - 1);
     ignore_sigpipe();
 
-    rc = make_base(&loop->base);
+    loop->host = host;
+    if (host != NULL)
+        loop->base = host->base;
+    else
+        rc = make_base(&loop->base);
     if (rc != 0)
         goto fail;
     loop->mail_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
@@ -126,16 +132,46 @@ fail:
     return rc;
 }
 
+int loop_new(const char *name, struct loop **out)
+{
+    return create(name, NULL, out);
+}
+
+int loop_new_guest(struct loop **out)
+{
+    CHECK(current != NULL && current->guest == NULL);
+    int rc = create(current->name, current, &current->guest);
+
+    *out = current->guest;
+    return rc;
+}
+
+static int take_event(const struct event_base *, const struct event *event, void *out)
+{
+    *(const struct event **)out = event;
+    return 1;
+}
+
+/* Makes the guest the owner of the base.  All events are removed, as if the base were freed, because the host's owner may now
+ * free those that it has left there. */
+static void leave_base_to_guest(struct loop *host)
+{
+    for (struct event *event; event_base_foreach_event(host->base, take_event, &event) == 1;)
+        event_del(event);
+    host->guest->host = NULL;
+}
+
 void loop_free(struct loop *loop)
 {
     if (loop == NULL)
         return;
-    CHECK(!loop->started && current != loop);
-    if (loop->base != NULL) {
-        if (event_initialized(&loop->mail_event))
-            event_del(&loop->mail_event);
+    CHECK(!loop->started && !loop_is_current(loop) && (loop->host == NULL || loop->host->guest == NULL));
+    if (event_initialized(&loop->mail_event))
+        event_del(&loop->mail_event);
+    if (loop->guest != NULL)
+        leave_base_to_guest(loop);
+    else if (loop->host == NULL && loop->base != NULL)
         event_base_free(loop->base);
-    }
     if (loop->mail_fd != -1)
         close(loop->mail_fd);
     if (loop->scratch != NULL)
@@ -163,14 +199,17 @@ void loop_run_posted(struct loop *loop)
 
 static void step(struct loop *loop)
 {
-    event_base_loop(loop->base, loop->own_mail ? EVLOOP_NONBLOCK | EVLOOP_ONCE : EVLOOP_ONCE);
-    if (loop->own_mail)
-        loop_run_posted(loop);
-    for (uint32_t i = 0; i < loop->hook_count; i++)
-        loop->hooks[i].fn(loop->hooks[i].arg);
-    loop->now_known = false;
-    loop->wall_known = false;
-    loop->has_run_timer = false;
+    bool has_mail = loop->own_mail || (loop->guest != NULL && loop->guest->own_mail);
+
+    event_base_loop(loop->base, has_mail ? EVLOOP_NONBLOCK | EVLOOP_ONCE : EVLOOP_ONCE);
+    for (struct loop *l = loop; l != NULL; l = l->guest)
+        if (l->own_mail)
+            loop_run_posted(l);
+    for (struct loop *l = loop; l != NULL; l = l->guest)
+        for (uint32_t i = 0; i < l->hook_count; i++)
+            l->hooks[i].fn(l->hooks[i].arg);
+    for (struct loop *l = loop; l != NULL; l = l->guest)
+        l->now_known = l->wall_known = l->has_run_timer = false;
 }
 
 static void on_roll_call(struct loop_msg *msg)
@@ -248,7 +287,7 @@ void loop_post(struct loop *loop, struct loop_msg *msg)
         msg->next = head;
     while (!__atomic_compare_exchange_n(&loop->mailbox, &head, msg, true, __ATOMIC_RELEASE, __ATOMIC_RELAXED));
     /* From here on msg belongs to the loop. */
-    if (current == loop)
+    if (loop_is_current(loop))
         loop->own_mail = true;
     else if (head == NULL)
         wake(loop);
@@ -259,9 +298,14 @@ struct loop *loop_current(void)
     return current;
 }
 
+struct loop *loop_current_or_guest(void)
+{
+    return current != NULL && current->guest != NULL ? current->guest : current;
+}
+
 bool loop_is_current(const struct loop *loop)
 {
-    return current == loop;
+    return current == loop || loop_current_or_guest() == loop;
 }
 
 struct event_base *loop_base(struct loop *loop)
@@ -284,7 +328,7 @@ uint64_t loop_now_ms(const struct loop *loop)
     if (!loop->now_known) {
         struct loop *cache = (struct loop *)loop;
         cache->now_ms = clock_mono_ms();
-        cache->now_known = current == loop; /* nobody clears it while the loop is not running */
+        cache->now_known = loop_is_current(loop); /* nobody clears it while the loop is not running */
     }
     return loop->now_ms;
 }
@@ -294,7 +338,7 @@ uint64_t loop_wall_s(const struct loop *loop)
     if (!loop->wall_known) {
         struct loop *cache = (struct loop *)loop;
         cache->wall_s = clock_wall_s();
-        cache->wall_known = current == loop;
+        cache->wall_known = loop_is_current(loop);
     }
     return loop->wall_s;
 }

@@ -902,5 +902,5 @@ bool tls_is_under_way(const struct sock *s)
 
 bool tls_is_certified(const struct sock *s)
 {
-    return s->layer != NULL && session_of(s->layer)->certified;
+    return s->layer != NULL && s->fd != SOCK_NO_DESCRIPTOR && session_of(s->layer)->certified;
 }

@@ -5,13 +5,15 @@
 #include "net/local_store.h"
 
 struct data_path;
+struct guests;
 
 struct local_reads {
     struct local_store store;
     struct data_path *data;
+    struct guests *guests;
 };
 
-/* Borrows `data`.  There is nothing to release. */
-void local_reads_init(struct local_reads *l, struct data_path *data);
+/* Borrows `data` and `guests`.  There is nothing to release. */
+void local_reads_init(struct local_reads *l, struct data_path *data, struct guests *guests);
 
 #endif

@@ -61,9 +61,9 @@ static _Atomic(struct vs_loop *) *hint_of(struct data_path *s, uint32_t volume_i
     return &s->gathering[volume_id % GATHERING_SLOTS];
 }
 
-/* Whether the loop is a low-priority one, which serves the clients that are over their connection limit. Such a loop neither takes
- * puts from other loops, nor sends its own puts away, which would raise their priority. */
-static bool has_low_priority(const struct vs_loop *l)
+/* Whether the loop neither takes puts from other loops, nor sends its own puts away. A low-priority loop, which serves the clients
+ * that are over their connection limit, would raise their priority. A guest (guests.h) would do the work of other clients. */
+static bool works_alone(const struct vs_loop *l)
 {
     return (uint32_t)loop_index(l->loop) >= l->data->node->o.loops;
 }
@@ -144,7 +144,7 @@ static void join(struct replicated_write *w)
         w->queued.go_on(w);
         return;
     }
-    if (w->queued.home == NULL && loop_now_ms(l->loop) < q->near_until_ms && !has_low_priority(l))
+    if (w->queued.home == NULL && loop_now_ms(l->loop) < q->near_until_ms && !works_alone(l))
         atomic_compare_exchange_strong(hint_of(l->data, q->volume_id), &nobody, l);
     count_arrival(q);
     w->queued.queue = q;
@@ -237,7 +237,7 @@ void put_queue_enter(struct replicated_write *w, void (*start)(struct replicated
     w->queued.go_on = start;
     if (!may_wait(w))
         start(w);
-    else if (gathering != NULL && gathering != w->l && !has_low_priority(w->l))
+    else if (gathering != NULL && gathering != w->l && !works_alone(w->l))
         send_away(w, gathering);
     else
         join(w);

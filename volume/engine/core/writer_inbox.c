@@ -15,7 +15,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk_speed.h"
-#include "net/sys/loop.h"
+#include "net/sys/loop_guest.h"
 #include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 #include "volume/engine/core/disk_location.h"
@@ -111,7 +111,7 @@ static void run_waker(struct loop_msg *msg)
  * the loop, causing more system calls, more context switches and smaller batches. */
 static void wake_after_step(struct writer_inbox *in)
 {
-    struct loop *loop = loop_current();
+    struct loop *loop = loop_current_or_guest();
     int i = loop != NULL ? loop_index(loop) : -1;
 
     if (i < 0 || i >= (int)WAKERS_MAX) {
