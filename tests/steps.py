@@ -85,7 +85,7 @@ SANITIZED_SCRIPTS = (
 # The seed gives a script for S3 one request loop or four (kit/checks.py).  Those about the memory that the loops share run with both.
 ONE_LOOP, FOUR_LOOPS = {'DFS_S3_LOOPS': '1'}, {'DFS_S3_LOOPS': '4'}
 SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 'loops/s3/test_content_memory')
-NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
+NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs', 'own_node')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
 ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}
 # The drivers of Linux 6.12 treat signals and growth differently, so these guests boot it too.

@@ -18,6 +18,7 @@ from kit.fs.load import FILE_WEIGHTS, Actor, BuildingActor, Load
 from kit.fs.mounts import MODES, Mount, error_of
 from kit.fs.servers import FsGateway
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
+from kit.gateways.hosted import HostedFaults
 from kit.gateways.service_faults import ServiceNemesis
 from kit.nbd import Registers
 from kit.nemesis import fault, say
@@ -71,8 +72,8 @@ class FsRig(GatewayRig):
     """Gateways, an empty file system and its mounts.  `buffering` has the numbers of those with `-o writeback`."""
     servers, mount_env = 3, SHORT_INTERVALS
 
-    def __init__(self, dfs, network, replication, buffering=()):
-        super().__init__(dfs, network, 3, self.servers, [f'-defaultReplication={replication}'])
+    def __init__(self, dfs, network, replication, buffering=(), is_hosted=False):
+        super().__init__(dfs, network, 3, self.servers, [f'-defaultReplication={replication}'], is_hosted)
         self.checker, self.mounts = FsChecker(), []
         with self.closed_on_error():
             self.add_gateways(self.new_gateways())
@@ -89,7 +90,7 @@ class FsRig(GatewayRig):
 
     def new_gateways(self):
         options = [f'-lease={LEASE_S}s', '-undoDays=0']
-        return [FsGateway(self.s.dfs, self.s.masters, options, SHORT_INTERVALS, f'g{i}', self.network.new_host()) for i in (1, 2)]
+        return (FsGateway(self.s.dfs, self.s.masters, options, SHORT_INTERVALS, f'g{i}', self.next_host()) for i in (1, 2))
 
     def new_mount(self, buffers):
         """In a secured cluster it has a key of its own, so its contents pass through the gateways."""
@@ -383,6 +384,15 @@ class BufferingNemesis(FsNemesis):
             for name, calls in itertools.product(CONTESTED, (prompt, late)):
                 if error_of(calls.read_file, f'{top}/{name}') or calls.read_file(f'{top}/{name}') != b'prompt':
                     self.checker.violate(LATE, f'{buffering} has destroyed {top}/{name} of {other}')
+
+
+class HostedFsNemesis(HostedFaults, FsNemesis):
+    pass
+
+
+def run_hosted_fs_nemesis(c, dfs, network, seed):
+    with FsRig(dfs, network, '002', is_hosted=True) as rig:
+        HostedFsNemesis(rig, seed).report(c, None, 0, None)
 
 
 def run_fs_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None):

@@ -7,6 +7,7 @@ import time
 
 from kit.client import ask
 from kit.cluster import ReplicaCluster
+from kit.gateways.hosted import host
 from kit.machines import make_machines
 from kit.nemesis import Nemesis, fault, may_overlap, say
 from kit.pace import paced
@@ -19,10 +20,12 @@ SERVER_OPTIONS = ['-max=200', '-asideHours=0.001', '-durability=none']  # the ga
 
 
 class GatewayRig(contextlib.ExitStack):
-    """A running cluster on machines that can fail.  A subclass adds gateways, and sets `checker`."""
+    """A running cluster on machines that can fail.  A subclass adds gateways, and sets `checker`.  With `is_hosted`, each gateway runs in
+    the process of a volume server (hosted.py)."""
 
-    def __init__(self, dfs, network, masters, servers, master_options=()):
+    def __init__(self, dfs, network, masters, servers, master_options=(), is_hosted=False):
         super().__init__()
+        self.is_hosted = is_hosted
         with self.closed_on_error():
             self.network, self.machines, self.gateways = network, self.enter_context(make_machines(network)), []
             self.s = self.enter_context(ReplicaCluster(dfs, 0, 0, [*MASTER_OPTIONS, *master_options], SERVER_OPTIONS))
@@ -36,12 +39,21 @@ class GatewayRig(contextlib.ExitStack):
             yield
             stack.pop_all()
 
+    def next_host(self):
+        """The address of the next gateway."""
+        return self.s.volume_nodes[len(self.gateways)].host if self.is_hosted else self.network.new_host()
+
     def add_gateways(self, gateways):
         for gateway in gateways:
+            if self.is_hosted:
+                host(gateway, self.s.volume_nodes[len(self.gateways)])
+            else:
+                self.s.extras.append(gateway)
+                self.network.connect(gateway)
             self.gateways.append(gateway)
-            self.s.extras.append(gateway)
-            self.network.connect(gateway)
             gateway.start()
+        if self.is_hosted:
+            self.s.up()
 
     def everybody(self):
         return self.s.everybody() + self.gateways

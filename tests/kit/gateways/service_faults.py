@@ -22,6 +22,9 @@ class ServiceNemesis(GatewayNemesis):
     def any_gateway(self):
         return self.pick(self.rig.gateways)
 
+    def busy_gateway(self):
+        return self.any_gateway()
+
     def power_off(self, gateway):
         """Its peers get no reset.  A new lock file stands for the new boot id, so the next start must wait for the leases."""
         self.rig.isolate(gateway, [x for x in self.rig.everybody() if x is not gateway])

@@ -5,6 +5,7 @@ import json
 import random
 
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
+from kit.gateways.hosted import HostedFaults
 from kit.gateways.service_faults import ServiceNemesis
 from kit.nemesis import say
 from kit.pace import RUSH_S
@@ -23,8 +24,8 @@ class S3Rig(GatewayRig):
     """Gateways and empty buckets.  The gateways take their numbers of request loops from `loops`, in turn."""
 
     def __init__(self, dfs, network, replication, masters=3, servers=3, gateways=3, gateway_dfs=None, gateway_env=None, buckets=BUCKETS,
-                 loops=(1,)):
-        super().__init__(dfs, network, masters, servers, [f'-defaultReplication={replication}'])
+                 loops=(1,), is_hosted=False):
+        super().__init__(dfs, network, masters, servers, [f'-defaultReplication={replication}'], is_hosted)
         self.gateway_dfs, self.gateway_env, self.checker = gateway_dfs or dfs, gateway_env, S3Checker()
         self.loops = itertools.cycle(loops)
         with self.closed_on_error():
@@ -37,7 +38,7 @@ class S3Rig(GatewayRig):
     def add_gateway(self):
         options = [*GATEWAY_OPTIONS, f'-loops={next(self.loops)}']
         self.add_gateways([S3Gateway(self.gateway_dfs, self.s.masters, options, self.gateway_env, f'g{len(self.gateways) + 1}',
-                                     self.network.new_host())])
+                                     self.next_host())])
         return self.gateways[-1]
 
 
@@ -102,6 +103,15 @@ class S3Nemesis(ServiceNemesis):
 def loops_of(seed):
     """Every run has a gateway with one loop, and two with several."""
     return random.Random(seed).sample([1, 2, 4], 3)
+
+
+class HostedS3Nemesis(HostedFaults, S3Nemesis):
+    pass
+
+
+def run_hosted_s3_nemesis(c, dfs, network, seed):
+    with S3Rig(dfs, network, '002', gateway_env=SHORT_INTERVALS, loops=loops_of(seed), is_hosted=True) as rig:
+        HostedS3Nemesis(rig, seed).report(c, None, 0, None)
 
 
 def run_s3_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None, intervals=SHORT_INTERVALS):

@@ -11,6 +11,7 @@ import time
 from kit import simulation
 from kit.client import NoResponse, metric, raw
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
+from kit.gateways.hosted import HostedFaults
 from kit.nbd import READ, Disks, Gateway
 from kit.nemesis import fault, say
 from kit.pace import RUSH_S, paced
@@ -31,15 +32,16 @@ JOINED_DELETES = 'dfs_volume_joined_deletes_total'
 class Rig(GatewayRig):
     """Two gateways and an empty disk.  The first has several loops, and the second a read cache."""
 
-    def __init__(self, dfs, network, replication, masters=3, servers=3, size_bytes=DISK_BYTES, gateway_dfs=None, gateway_env=None):
-        super().__init__(dfs, network, masters, servers)
+    def __init__(self, dfs, network, replication, masters=3, servers=3, size_bytes=DISK_BYTES, gateway_dfs=None, gateway_env=None,
+                 is_hosted=False):
+        super().__init__(dfs, network, masters, servers, is_hosted=is_hosted)
         with self.closed_on_error():
             self.metrics_port = free_port()
             self.add_gateways(Gateway(gateway_dfs or dfs, self.s.masters,
                                       [f'-lease={LEASE_S}s', f'-metricsIp={host}', f'-metricsPort={self.metrics_port}', *options],
                                       gateway_env, name, unix=True, host=host)
                               for name, options in (('g1', ['-loops=4', '-cacheMB=0']), ('g2', ['-loops=1', '-cacheMB=8']))
-                              for host in [network.new_host()])
+                              for host in [self.next_host()])
             self.disks, self.checker = Disks(dfs, self.s.masters), DiskChecker(size_bytes)
             self.disks.create(DISK, size_bytes, replication)
 
@@ -369,6 +371,15 @@ class DiskNemesis(GatewayNemesis):
         self.load.stopping = True
         if self.old_guest:
             self.old_guest.stopping = True
+
+
+class HostedDiskNemesis(HostedFaults, DiskNemesis):
+    busy_gateway = DiskNemesis.holder
+
+
+def run_hosted_disk_nemesis(c, dfs, network, seed):
+    with Rig(dfs, network, '002', is_hosted=True) as rig:
+        HostedDiskNemesis(rig, seed).report(c, None, 0, None)
 
 
 def run_disk_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None):
