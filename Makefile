@@ -24,7 +24,7 @@ RAFT_LIBS ?= $(shell $(WITH_RAFT) pkg-config --libs-only-L raft 2>/dev/null) -l:
 HAVE_RAFT := $(WITH_RAFT) pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/dev/null
 # The dynamic linker searches the libraries in this order.  OpenSSL has most of the symbols, so a command starts faster if it is first.
 LIBS := $(RAFT_LIBS) -lssl -lcrypto -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal \
-	-lexpat -lxxhash -lpthread -lm
+	-lexpat -lxxhash -luring -lpthread -lm
 
 # Clang's -Wconversion also covers CHECK(!"text"), and any enum that is stored in a smaller integer, so those two groups are off.
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wvla \
@@ -74,7 +74,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 # The packages of Debian 12 or 13: libraries first, then what only the tests use.
 DEPS_BUILD := $(filter clang-22,$(CC)) binutils libc6-dev make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev \
 	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev \
-	libexpat1-dev libxxhash-dev libfuse3-dev libzip-dev protobuf-compiler
+	libexpat1-dev libxxhash-dev liburing-dev libfuse3-dev libzip-dev protobuf-compiler
 DEPS_TEST := gcc libcmocka-dev clang-22 clang-tidy-22 libclang-rt-22-dev shellcheck python3-venv curl strace mandoc xz-utils \
 	chromium clang-format e2fsprogs iproute2 nftables openssl
 DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps rsync tzdata xfsprogs zsh

@@ -54,7 +54,8 @@ command -v protoc-c >/dev/null || need_programs protoc
 need_programs ar pkg-config protoc-gen-c python3
 need_libraries libevent:event2/event.h LevelDB:leveldb/c.h libsodium:sodium.h inih:ini.h nghttp2:nghttp2/nghttp2.h \
     protobuf-c:protobuf-c/protobuf-c.h ISA-L:isa-l/crc.h Jansson:jansson.h LibYAML:yaml.h zlib:zlib.h libgd:gd.h \
-    'OpenSSL 3:openssl/core_names.h' Expat:expat.h xxHash:xxhash.h libzip:zip.h 'libfuse 3:fuse3/fuse_lowlevel.h'
+    'OpenSSL 3:openssl/core_names.h' Expat:expat.h xxHash:xxhash.h liburing:liburing.h libzip:zip.h \
+    'libfuse 3:fuse3/fuse_lowlevel.h'
 if $has_compiler && has_header nghttp2/nghttp2.h; then
     # shellcheck disable=SC2086 # both are lists of words
     printf '#include <nghttp2/nghttp2.h>\nvoid *f = nghttp2_option_set_stream_reset_rate_limit;\n' |

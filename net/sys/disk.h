@@ -4,7 +4,7 @@
  * The functions below finish what they begin (no short reads or writes but at the end of a file, EINTR retried) and return 0 or a
  * DFS_E* code; errno then still holds the cause, for the caller's one log line.  No fsync is ever retried.  Any thread, except
  * where a loop thread is excluded: only disk_read_cached(), disk_resident() and sendfile on an open file never wait for the
- * device. */
+ * device.  disk_ring.h lets a loop learn when the page cache has what disk_read_cached() has missed. */
 #ifndef DFS_NET_SYS_DISK_H
 #define DFS_NET_SYS_DISK_H
 

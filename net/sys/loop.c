@@ -22,6 +22,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/cpu_shortage.h"
 #include "net/sys/loop_guest.h"
+#include "net/sys/loop_end.h"
 #include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 
@@ -64,6 +65,7 @@ struct loop {
 };
 
 static thread_local struct loop *current;
+static thread_local void (*at_end)(void);
 
 static void on_mail(evutil_socket_t, short, void *arg)
 {
@@ -226,6 +228,12 @@ static void post_roll_call(struct roll_member *m)
     loop_post(loop, &loop->roll_call);
 }
 
+void loop_at_end(void (*fn)(void))
+{
+    CHECK(current != NULL && (at_end == NULL || at_end == fn));
+    at_end = fn;
+}
+
 void loop_run(struct loop *loop)
 {
     CHECK(current == NULL);
@@ -239,6 +247,9 @@ void loop_run(struct loop *loop)
         step(loop);
     roll_call_leave(&loop->roll);
     loop_run_posted(loop);
+    if (at_end != NULL)
+        at_end();
+    at_end = NULL;
     __atomic_store_n(&loop->stop, false, __ATOMIC_RELAXED);
     current = NULL;
 }

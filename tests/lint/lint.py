@@ -260,6 +260,7 @@ BANNED_EVENT = re.compile(r'\b(evhttp_\w+|bufferevent_\w+|evthread_use_pthreads|
 DOORS = {
     'net/sys/disk_posix.c': (FILE_CALLS, 'the table of file calls itself'),
     'net/sys/disk.c': (['statx', 'fstatfs'], 'what kind of file system it is; a failure changes nothing'),
+    'net/sys/disk_ring.c': (['fstatfs'], 'whether a file system suits the ring; a failure leaves its reads to threads'),
     'net/sys/clock.c': (CLOCK_CALLS, 'the clock'),
     'net/sys/thread.c': (['clock_gettime'], "the kernel's own time, for the end of a wait"),
     'net/sys/roll_call.c': (['clock_gettime'], "a thread's processor time"),

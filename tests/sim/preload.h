@@ -181,6 +181,17 @@ void file_classify(int fd, struct descriptor *d);
 ssize_t file_read(int fd, const struct iovec *iov, int count, off_t pos);
 ssize_t file_write(int fd, const struct iovec *iov, int count, off_t pos);
 
+/* A read of a ring, which does not block its thread. */
+struct file_load {
+    int fd;
+    uint64_t pos, bytes, due_ns;
+};
+
+struct file_load file_load_start(int fd, uint64_t pos, uint64_t bytes);
+
+/* Returns the number of bytes, a negated errno, or -EINPROGRESS if the caller must ask again at due_ns. */
+int file_load_result(struct file_load *l);
+
 /* Sets the times of a file to the virtual clock (preload_machine.c). */
 void file_touch(int fd);
 

@@ -15,6 +15,8 @@
 
 #include "tests/sim/preload.h"
 
+#define EXT4_IOC_PRECACHE_EXTENTS _IO('f', 18)
+
 #define DESCRIPTORS_MAX 32768
 #define PIPE_BYTES      (1 << 20) /* a program that fills a pipe through stdio blocks in the kernel, so pipes are large */
 
@@ -179,6 +181,8 @@ EXPORT int ioctl(int fd, unsigned long request, ...)
     int *argument = va_arg(more, int *);
 
     va_end(more);
+    if (request == EXT4_IOC_PRECACHE_EXTENTS && descriptor_of(fd)->kind == FD_FILE)
+        return 0; /* so that every file system suits a ring */
     if (s == NULL)
         return REAL(ioctl)(fd, request, argument);
     *argument = request == FIONREAD ? (int)(s->arrived - s->read) : (int)tcp_unacknowledged(s);

@@ -12,6 +12,8 @@
 
 #define FLUSH_LEAST_NS    MS
 #define FLUSH_MOST_NS     (4 * MS)
+#define LOAD_LEAST_NS     (20 * US)
+#define LOAD_MOST_NS      (200 * US)
 #define SLOW_FLUSH_NS     (1200 * MS) /* longer than a primary waits before it asks whether its peer is alive */
 #define SPINNING_FLUSH_NS (100 * MS)  /* so long that the duration of a request shows its number of serial flushes */
 #define RETRY_NS          (50 * MS)   /* for a disk that hangs, and a file that is locked */
@@ -67,7 +69,7 @@ static bool fails(const struct disk *disk, uint32_t faults)
 {
     if (disk == NULL || is_script())
         return false;
-    while ((disk->faults & faults & DISK_HANGING) != 0)
+    while ((disk->faults & faults & (DISK_HANGING | DISK_HANGING_READS)) != 0)
         sleep_for(RETRY_NS, "hanging disk");
     if ((disk->faults & faults & DISK_SLOW) != 0)
         sleep_for(SLOW_FLUSH_NS, "slow disk");
@@ -152,18 +154,30 @@ static void prefetch(int fd, uint64_t pos, uint64_t bytes, bool is_for_one_read)
     c->read_bytes += bytes;
 }
 
-static void occupy_for_read(struct disk_capacity *c, uint64_t inode, uint64_t pos, uint64_t bytes)
+/* Returns when the bytes will be there. */
+static uint64_t occupy_for_read(struct disk_capacity *c, uint64_t inode, uint64_t pos, uint64_t bytes)
 {
     for (struct prefetch *p = c->prefetches; p < c->prefetches + PREFETCHES_MAX; p++) {
         if (p->inode != inode || pos < p->from || pos >= p->to)
             continue;
         if (p->is_for_one_read)
             p->to = 0;
-        await_disk(p->ready_ns);
-        return;
+        return p->ready_ns;
     }
     c->read_bytes += bytes;
-    await_disk(occupy(c, bytes));
+    return occupy(c, bytes);
+}
+
+/* Returns once whether a ring has loaded the bytes. */
+static bool take_loaded(struct disk_capacity *c, uint64_t inode, uint64_t pos)
+{
+    for (struct loaded *l = c->loaded; l < c->loaded + PREFETCHES_MAX; l++) {
+        if (l->inode == inode && l->pos == pos) {
+            l->inode = 0;
+            return true;
+        }
+    }
+    return false;
 }
 
 static void occupy_for_flush(struct disk_capacity *c)
@@ -256,18 +270,35 @@ static uint64_t read_position(int fd, off_t pos)
     return (uint64_t)(pos == -1 ? lseek(fd, 0, SEEK_CUR) : pos);
 }
 
-ssize_t file_read(int fd, const struct iovec *iov, int count, off_t pos)
+static bool read_fails(int fd, off_t pos, uint64_t bytes)
 {
-    if (fails(descriptor_of(fd)->disk, 0))
-        return -1;
-    if (has_file_fault(fd, FILE_READS_FAIL) && range_fails(read_position(fd, pos), bytes_of(iov, count)))
+    return fails(descriptor_of(fd)->disk, 0) || (has_file_fault(fd, FILE_READS_FAIL) && range_fails(read_position(fd, pos), bytes));
+}
+
+static bool reads_hang(int fd)
+{
+    const struct disk *disk = descriptor_of(fd)->disk;
+
+    return disk != NULL && (disk->faults & DISK_HANGING_READS) != 0;
+}
+
+static ssize_t read_cached(int fd, const struct iovec *iov, int count, off_t pos)
+{
+    if (read_fails(fd, pos, bytes_of(iov, count)))
         return -1;
     ssize_t n = pos == -1 ? REAL(readv)(fd, iov, count) : REAL(preadv)(fd, iov, count, pos);
 
     if (n > 0 && is_simulated() && !is_script()) /* the sizes of Python's modules differ between machines */
         spend_on_bytes((size_t)n, "read");
+    return n;
+}
+
+ssize_t file_read(int fd, const struct iovec *iov, int count, off_t pos)
+{
+    ssize_t n = read_cached(fd, iov, count, pos);
+
     if (n > 0 && capacity_of(fd) != NULL)
-        occupy_for_read(capacity_of(fd), inode_of(fd), (uint64_t)pos, (uint64_t)n);
+        await_disk(occupy_for_read(capacity_of(fd), inode_of(fd), (uint64_t)pos, (uint64_t)n));
     return n;
 }
 
@@ -283,13 +314,44 @@ EXPORT ssize_t preadv2(int fd, const struct iovec *iov, int count, off_t pos, in
 {
     if (!is_simulated_file(fd))
         return REAL(preadv2)(fd, iov, count, pos, flags);
-    if ((flags & RWF_NOWAIT) != 0 && misses_cache()) {
+    if ((flags & RWF_NOWAIT) == 0)
+        return fails(descriptor_of(fd)->disk, DISK_HANGING_READS) ? -1 : file_read(fd, iov, count, pos);
+    if (!reads_hang(fd) && capacity_of(fd) != NULL && take_loaded(capacity_of(fd), inode_of(fd), (uint64_t)pos))
+        return read_cached(fd, iov, count, pos);
+    if (reads_hang(fd) || misses_cache()) {
         prefetch(fd, (uint64_t)pos, iov[0].iov_len, true); /* as Linux does */
         return result_of(-EAGAIN);
     }
     return file_read(fd, iov, count, pos);
 }
 ALIAS(preadv64v2, preadv2);
+
+struct file_load file_load_start(int fd, uint64_t pos, uint64_t bytes)
+{
+    struct disk_capacity *c = capacity_of(fd);
+    uint64_t due_ns =
+        c != NULL ? occupy_for_read(c, inode_of(fd), pos, bytes) : world->now_ns + random_between(LOAD_LEAST_NS, LOAD_MOST_NS);
+
+    return (struct file_load){fd, pos, bytes, due_ns};
+}
+
+int file_load_result(struct file_load *l)
+{
+    struct disk_capacity *c = capacity_of(l->fd);
+    struct stat st;
+
+    if (l->due_ns <= world->now_ns && reads_hang(l->fd))
+        l->due_ns = world->now_ns + RETRY_NS;
+    if (l->due_ns > world->now_ns)
+        return -EINPROGRESS;
+    if (read_fails(l->fd, (off_t)l->pos, l->bytes) || REAL(fstat)(l->fd, &st) == -1)
+        return -errno;
+    if (c != NULL)
+        c->loaded[c->loaded_count++ % PREFETCHES_MAX] = (struct loaded){st.st_ino, l->pos};
+    uint64_t rest_bytes = (uint64_t)st.st_size > l->pos ? (uint64_t)st.st_size - l->pos : 0;
+
+    return (int)(rest_bytes < l->bytes ? rest_bytes : l->bytes);
+}
 
 static uint64_t write_position(int fd, off_t pos)
 {

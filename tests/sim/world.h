@@ -82,11 +82,19 @@ struct thread {
     struct wakeups wakeups;
 };
 
-enum disk_fault { DISK_FULL = 1, DISK_SLOW = 2, DISK_FAILING = 4, DISK_HANGING = 8, DISK_DEAD = 16, DISK_SPINNING = 32 };
+enum disk_fault {
+    DISK_FULL = 1,
+    DISK_SLOW = 2,
+    DISK_FAILING = 4,
+    DISK_HANGING = 8,
+    DISK_DEAD = 16,
+    DISK_SPINNING = 32,
+    DISK_HANGING_READS = 64,
+};
 
 #define PREFETCHES_MAX 64
 
-/* A disk with a capacity serves one read or flush at a time, in their order.  Its cache holds only recent prefetches. */
+/* A disk with a capacity serves one read or flush at a time, in their order.  Its cache holds only recent prefetches and loads. */
 struct disk_capacity {
     uint64_t seek_ns, bytes_per_s; /* bytes_per_s 0: there is no limit */
     uint64_t busy_until_ns, unflushed_bytes, read_bytes;
@@ -95,6 +103,10 @@ struct disk_capacity {
         uint64_t inode, from, to, ready_ns;
         bool is_for_one_read;
     } prefetches[PREFETCHES_MAX];
+    uint32_t loaded_count;
+    struct loaded {
+        uint64_t inode, pos;
+    } loaded[PREFETCHES_MAX]; /* by a ring; one read finds each in the cache */
 };
 
 struct disk {

@@ -175,7 +175,7 @@ struct location_info {
     bool draining;  /* store_set_draining() */
     bool has_moves; /* a local move still uses files there */
     struct disk_status disk;
-    uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors, direct_bytes, zeroed_bytes, lone_flushes;
+    uint64_t dirty_bytes, window_bytes, paced_ns, waiting, flush_errors, direct_bytes, zeroed_bytes, lone_flushes, ring_reads;
     const struct metric_histogram *flush_seconds; /* as long as the store; NULL: there is no folder */
     const struct metric_histogram *read_seconds;  /* of reads that the page cache could not answer */
     const struct metric_histogram *queue_seconds; /* that those reads, and all writes, waited for their turn */

@@ -25,7 +25,7 @@ REPEATED_VARIABLES = ('SEED', 'SIM_STALLS', 'ONLY', 'EXCEPT', 'PATIENCE', 'AWAY_
                       'DFS_TEST_ROTATIONAL', 'DFS_S3_LOOPS', 'SITUATION', 'FAULT', 'FILE', 'FIELD', 'SECURITY', 'VARIANT', 'NODES', 'LEADS',
                       'HOLDS', 'OFF', 'ATTACHED', 'SECOND', 'NEIGHBORS', 'FAULT_PERCENT', 'FOUNDING', 'EVENTS', 'KILLS', 'CLOCKS')
 PRIVATE_DIRECTORY = '/tmp/dfs-sim'  # FIXED_DIRECTORY of tests/sim/simulate.c
-DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32}
+DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32, 'hanging reads': 64}
 FILE_FAULTS = {'reads fail': 1, 'writes fail': 2, 'flushes fail': 4, 'a write heals': 8}
 SPINNING_FLUSH_S = 0.1
 HANDSHAKE_US, P384_HANDSHAKE_US = 1500, 5000  # of each end
@@ -210,7 +210,8 @@ class Disk:
 
     @contextlib.contextmanager
     def fault(self, name: str):
-        """Encloses one of DISK_FAULTS.  'slow', 'spinning' and 'failing' affect flushes, 'hanging' writes too, and 'dead' everything."""
+        """Encloses one of DISK_FAULTS.  'slow', 'spinning' and 'failing' affect flushes, 'hanging' writes too, and 'dead' everything.
+        With 'hanging reads' the page cache misses, and no read that waits for the disk ends."""
         self.faults.append(DISK_FAULTS[name])
         control.sim_set_disk_faults(self.number, sum(set(self.faults)))
         try:

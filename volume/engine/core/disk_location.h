@@ -176,6 +176,8 @@ struct disk_location {
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
     _Atomic uint64_t zeroed_bytes;  /* zeros written ahead of the volumes' data, since start */
     _Atomic uint64_t lone_flushes;  /* slow flushes that the writer made itself, since start */
+    _Atomic uint64_t ring_reads;    /* steps of reads that a ring has served, since start: read/ring_read.h */
+    atomic_uint ring_range_count;   /* ranges that rings are loading */
     struct metric_histogram read_seconds, queue_seconds;
     _Atomic uint64_t suspicions; /* how often a reader has found a corrupt or unreadable record here */
     atomic_bool has_trash;       /* this and the next four fields are the state of the trash: location/trash_dir.h */

@@ -35,6 +35,7 @@
 #include "net/sys/work.h"
 #include "volume/engine/base/punch_state.h"
 #include "volume/engine/base/read_section.h"
+#include "volume/engine/base/ring_gate.h"
 #include "volume/engine/base/volume_appends.h"
 #include "volume/engine/base/volume_move.h"
 #include "volume/engine/cache/block_sums.h"
@@ -102,6 +103,7 @@ struct volume_gen {
     int direct_fd;
     struct needle_map *map;
     struct disk_residency *residency;
+    atomic_bool is_ring_checked, suits_ring; /* read/ring_read.h */
     struct writeback_file wb; /* writer and flusher */
     uint16_t revision;
     uint8_t version;
@@ -145,6 +147,7 @@ struct volume {
     atomic_uint read_errors; /* in a row: gen_read.h */
     _Atomic(enum collection_role) role;
     struct read_sections read_sections; /* of the readers that hole punching must wait for */
+    struct ring_gate ring_gate;
     uint32_t raw_copies;                /* that have begun and not ended; under `lock` */
     _Atomic uint64_t raw_read_ms;       /* when a raw reader (store_raw.h) last ended; 0 = never */
     atomic_bool is_requested;           /* a client has asked for it before it was opened */

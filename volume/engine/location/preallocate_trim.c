@@ -23,7 +23,11 @@ int volume_cut(struct volume *v, int fd, uint64_t pos)
 {
     CHECK(writer_is_current(v->location->inbox));
     v->appends.zero_end = v->appends.room_end = 0;
-    return volume_cut_dat(fd, pos, v->preallocated_bytes);
+    ring_gate_close(&v->ring_gate);
+    int rc = volume_cut_dat(fd, pos, v->preallocated_bytes);
+
+    ring_gate_open(&v->ring_gate);
+    return rc;
 }
 
 static uint64_t allocated_bytes(int fd)

@@ -210,6 +210,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .direct_bytes = atomic_load_explicit(&loc->direct_bytes, memory_order_relaxed),
         .zeroed_bytes = atomic_load_explicit(&loc->zeroed_bytes, memory_order_relaxed),
         .lone_flushes = atomic_load_explicit(&loc->lone_flushes, memory_order_relaxed),
+        .ring_reads = atomic_load_explicit(&loc->ring_reads, memory_order_relaxed),
         .flush_seconds = wb.flush_seconds,
         .read_seconds = &loc->read_seconds,
         .queue_seconds = &loc->queue_seconds,
@@ -337,6 +338,8 @@ static void pacing_metrics(struct text_buffer *out, const struct location_info *
     PUT_EACH(metric_put_histogram, flush_seconds, METRIC_HISTOGRAM, "SeaweedFS_volumeServer_flush_seconds", "Flush latency.");
     PUT_EACH(metric_put_histogram, read_seconds, METRIC_HISTOGRAM, "dfs_volume_disk_read_seconds",
              "Latency of reads that missed the page cache.");
+    PUT_EACH(metric_put, ring_reads, METRIC_COUNTER, "dfs_volume_ring_reads_total",
+             "Reads that missed the page cache and waited for the disk through io_uring.");
     PUT_EACH(metric_put_histogram, queue_seconds, METRIC_HISTOGRAM, "dfs_volume_disk_queue_seconds",
              "Time that reads and writes waited in the disk queue.");
     PUT_EACH(metric_put, direct_bytes, METRIC_COUNTER, "dfs_volume_direct_write_bytes_total", "Bytes written with direct I/O.");

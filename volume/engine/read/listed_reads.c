@@ -1,8 +1,8 @@
 /* Reads a *range list*, which is one request for several short ranges of records (listed_reads.h). Reads wait in a queue for their
  * *turn* at the disk. A list takes only one turn in each data directory.
  *
- * The first uncached range of a directory is its *leader*. The leader goes to the reader pool like a single read, and the other
- * ranges of that directory are chained to it and read in its turn. The list is done when the turns of all leaders have ended. */
+ * The first uncached range of a directory is its *leader*. The leader takes a turn like a single read, and the other
+ * ranges of that directory are chained to it and read in that turn. The list is done when the turns of all leaders have ended. */
 #include "volume/engine/read/listed_reads.h"
 
 #include "needle/check.h"
@@ -29,18 +29,21 @@ uint64_t needle_read_list_cost(const struct needle_read *leader)
     return cost;
 }
 
-/* Reads all ranges of a leader's turn, on the reader pool. The first pass makes the kernel fetch the leader's chained ranges
- * without waiting, and the second pass waits for each range. */
-int needle_read_list(struct needle_read *leader)
+/* Reads all ranges of a leader's turn. The first pass makes the kernel fetch the leader's chained ranges without waiting, and on
+ * the reader pool the second pass waits for each range. */
+int needle_read_list(struct needle_read *leader, enum range_effort effort)
 {
     struct listed_read *first = CONTAINER_OF(leader, struct listed_read, read);
     int rc = 0;
 
     for (struct listed_read *r = first->next; r != NULL; r = r->next)
-        r->rc = needle_read_range_into(&r->read, r->out, RANGE_ASK);
+        if (r->rc == DFS_EAGAIN)
+            r->rc = needle_read_range_into(&r->read, r->out, RANGE_ASK);
     for (struct listed_read *r = first; r != NULL; r = r->next) {
         if (r->rc == DFS_EAGAIN)
-            r->rc = needle_read_range_into(&r->read, r->out, RANGE_WAIT);
+            r->rc = needle_read_range_into(&r->read, r->out, effort);
+        if (r->rc == DFS_EAGAIN)
+            return DFS_EAGAIN;
         if (r->rc == DFS_EIO)
             rc = DFS_EIO;
     }

@@ -2,8 +2,8 @@
  *
  * Uncached reads wait for a *turn* in the disk queue of their data directory (base/disk_queue.h).  All ranges of a list in one
  * directory share one turn, but their tenant (the bucket, virtual disk or the like that reads them) is charged as for single reads.
- * The reader thread asks the kernel for all ranges of the turn before it waits for one, so the disk has them at once.  Loop
- * thread. */
+ * The ring or the reader thread asks the kernel for all ranges of the turn before it waits for one, so the disk has them at once.
+ * Loop thread. */
 #ifndef DFS_VOLUME_ENGINE_READ_LISTED_READS_H
 #define DFS_VOLUME_ENGINE_READ_LISTED_READS_H
 

@@ -1,4 +1,4 @@
-/* Reading one needle: from the page cache on the loop when all of it is there, else by the location's reader pool.
+/* Reading one needle: from the page cache on the loop when all of it is there, else through its ring or by the reader pool.
  *
  * A small record is read with one call and always checked against its CRC.  What a larger one takes is in volume_read_large.c. */
 #include "volume/engine/read/volume_read.h"
@@ -21,6 +21,7 @@
 #include "volume/engine/read/direct_buffer.h"
 #include "volume/engine/read/doubts.h"
 #include "volume/engine/read/listed_reads.h"
+#include "volume/engine/read/ring_read.h"
 #include "volume/engine/records/gen_read.h"
 #include "volume/engine/records/stub_table.h"
 #include "volume/engine/store.h"
@@ -193,9 +194,15 @@ static int take_whole(struct needle_read *r, const struct volume_gen *g, const v
     return 0;
 }
 
+/* The reads that the directory's pool and the rings have in hand. */
+static uint32_t pending_reads(const struct disk_location *loc)
+{
+    return work_pending(loc->readers) + loc->ring_range_count;
+}
+
 int needle_read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached)
 {
-    bool may_jump_queue = cached && work_pending(g->volume->location->readers) >= FAIR_RUNNING_MIN;
+    bool may_jump_queue = cached && pending_reads(g->volume->location) >= FAIR_RUNNING_MIN;
 
     if (may_jump_queue && !disk_said_resident(g->residency, pos, n))
         return DFS_EAGAIN;
@@ -210,7 +217,7 @@ static int fetch_cached(struct needle_read *r, struct volume_gen *g)
     int rc;
 
     if (r->range.bytes != 0)
-        return needle_read_range(r, g, true);
+        return needle_read_range(r, g, RANGE_CACHED);
     if (!read_whole(r))
         return needle_read_ends(r, g, true, now_s);
     if (needle_read_is_large(r->record_bytes))
@@ -244,7 +251,8 @@ static bool take_from_table(struct needle_read *r)
     return true;
 }
 
-static int fetch_blocking(struct needle_read *r)
+/* In its turn.  Only a step that suits the ring comes with RANGE_ASK. */
+static int fetch_held(struct needle_read *r, enum range_effort effort)
 {
     uint64_t now_s = clock_wall_s();
     int rc;
@@ -252,7 +260,7 @@ static int fetch_blocking(struct needle_read *r)
     if (r->cookie_only && take_from_table(r))
         return 0;
     if (r->range.bytes != 0)
-        return needle_read_range(r, r->gen, false);
+        return needle_read_range(r, r->gen, effort);
     if (!read_whole(r))
         return needle_read_ends(r, r->gen, false, now_s);
     r->buf = malloc((size_t)r->record_bytes);
@@ -260,7 +268,7 @@ static int fetch_blocking(struct needle_read *r)
         return DFS_ENOMEM;
     if (r->wanted.bytes != 0) /* so that the kernel's readahead adds nothing to a small chunk */
         disk_prefetch(r->gen->fd, r->pos, r->record_bytes);
-    rc = volume_gen_read(r->gen, r->buf, (size_t)r->record_bytes, r->pos);
+    rc = volume_gen_read_either(r->gen, r->buf, (size_t)r->record_bytes, r->pos, effort != RANGE_WAIT);
     if (rc != 0)
         return needle_read_failed(r, r->gen, rc);
     volume_gen_read_good(r->gen, false);
@@ -295,7 +303,7 @@ static void run_fetch(struct needle_read *r)
     if (r->rc == DFS_ENOTFOUND && r->read_trash)
         r->rc = locate_in_trash(r);
     if (r->rc == 0)
-        r->rc = fetch_blocking(r);
+        r->rc = fetch_held(r, RANGE_WAIT);
 }
 
 static void note_waits(struct needle_read *r, uint64_t began_ns)
@@ -328,6 +336,7 @@ static void run_step(struct work *work)
     uint64_t began_ns = clock_mono_ns();
     struct disk_call call = disk_call_begin(r->volume->location->monitor, DISK_IO_READ);
 
+    ring_read_prepare(r);
     switch ((enum needle_read_step)r->step) {
     case NEEDLE_READ_FETCH:
     case NEEDLE_READ_ATTIC:
@@ -340,7 +349,7 @@ static void run_step(struct work *work)
         needle_read_fetch_piece(r);
         break;
     case NEEDLE_READ_LIST:
-        r->rc = needle_read_list(r);
+        r->rc = needle_read_list(r, RANGE_WAIT);
         break;
     case NEEDLE_READ_READY:
         break;
@@ -371,11 +380,33 @@ static void on_step(struct work *work)
     r->done(r, rc);
 }
 
+/* Runs a step on the loop, whose ring has loaded the bytes.  The pool repeats it after a failed load or another miss, so that the
+ * errors of a disk are judged and counted in one place. */
+static void on_loaded(struct needle_read *r, bool is_loaded, struct disk_call call, uint64_t began_ns)
+{
+    struct disk_location *loc = r->volume->location;
+    int rc = DFS_EAGAIN;
+
+    if (is_loaded)
+        rc = r->step == NEEDLE_READ_LIST ? needle_read_list(r, RANGE_ASK) : fetch_held(r, RANGE_ASK);
+    if (disk_call_end(call, rc) == DFS_EAGAIN) {
+        free(r->buf);
+        r->buf = NULL;
+        work_submit(loc->readers, &r->work);
+        return;
+    }
+    r->rc = rc;
+    loc->ring_reads++;
+    note_waits(r, began_ns);
+    on_step(&r->work);
+}
+
 static void on_turn(struct disk_turn *turn)
 {
     struct needle_read *r = CONTAINER_OF(turn, struct needle_read, turn);
 
-    work_submit(r->volume->location->readers, &r->work);
+    if (!ring_read_start(r, on_loaded))
+        work_submit(r->volume->location->readers, &r->work);
 }
 
 /* False: on_turn() will be called. */
@@ -436,10 +467,10 @@ bool needle_read_would_pile_up(const struct needle_read *r)
 {
     const struct disk_location *loc = r->volume->location;
 
-    return disk_monitor_hangs(loc->monitor) && work_pending(loc->readers) >= LOCATION_READERS;
+    return disk_monitor_hangs(loc->monitor) && pending_reads(loc) >= LOCATION_READERS;
 }
 
-static int fetch_by_pool(struct needle_read *r, const struct volume_gen *g)
+static int fetch_in_turn(struct needle_read *r, const struct volume_gen *g)
 {
     int rc = needle_read_would_pile_up(r) ? DFS_EUNAVAILABLE : hold(r, g);
 
@@ -474,12 +505,12 @@ static int start(struct needle_read *r)
     if (rc != 0)
         return rc;
     if (needle_map_may_block(g->map))
-        return fetch_by_pool(r, g);
+        return fetch_in_turn(r, g);
     rc = locate(r, g);
     if (rc != 0)
         return rc == DFS_ENOTFOUND && r->read_trash ? fetch_from_trash(r) : rc;
     if (r->cookie_only && version_table_applies(g))
-        return fetch_by_pool(r, g);
+        return fetch_in_turn(r, g);
     r->is_checked_by_reader = is_cheaper_from_file(r, g);
     if (r->is_checked_by_reader)
         r->range.bytes = 0;
@@ -491,7 +522,7 @@ static int start(struct needle_read *r)
     }
     rc = fetch_cached(r, g);
     if (rc == DFS_EAGAIN)
-        return fetch_by_pool(r, g);
+        return fetch_in_turn(r, g);
     return rc == 0 && !r->in_memory && !r->coded ? needle_read_large_ready(r) : rc;
 }
 

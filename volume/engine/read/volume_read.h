@@ -10,6 +10,12 @@ static inline bool needle_read_is_large(uint64_t record_bytes)
     return record_bytes > NEEDLE_READ_SMALL_MAX;
 }
 
+enum range_effort {
+    RANGE_CACHED, /* on a loop */
+    RANGE_ASK,    /* in a turn: makes the kernel fetch what is not cached, but does not wait */
+    RANGE_WAIT,
+};
+
 /* ---- volume_read.c, for volume_read_large.c ---- */
 /* Goes on with r->step on the reader pool; r->gen is held. */
 enum needle_read_step {
@@ -41,17 +47,12 @@ bool needle_read_would_pile_up(const struct needle_read *r);
 /* ---- listed_reads.c ---- */
 /* The cost of the turn that this read leads. */
 uint64_t needle_read_list_cost(const struct needle_read *leader);
-/* Pool: reads all ranges of that turn.  DFS_EIO if the disk has failed for one. */
-int needle_read_list(struct needle_read *leader);
+/* Reads the ranges of that turn that have no result yet.  DFS_EIO if the disk has failed for one, but DFS_EAGAIN if one is left. */
+int needle_read_list(struct needle_read *leader, enum range_effort effort);
 
 /* ---- volume_read_range.c ---- */
-/* Reads r->range into memory.  cached: on a loop, into its scratch buffer, and DFS_EAGAIN rather than wait for the disk. */
-int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached);
-enum range_effort {
-    RANGE_CACHED, /* on a loop */
-    RANGE_ASK,    /* in a turn: makes the kernel fetch what is not cached, but does not wait */
-    RANGE_WAIT,
-};
+/* Reads r->range into memory, which with RANGE_CACHED is the loop's scratch buffer.  DFS_EAGAIN: it would have to wait. */
+int needle_read_range(struct needle_read *r, struct volume_gen *g, enum range_effort effort);
 /* Reads r->range of the held record into `out`, which is undefined after an error.  DFS_EAGAIN: it would have to wait.
  * DFS_EINVAL: the range is not within the data. */
 int needle_read_range_into(struct needle_read *r, char *out, enum range_effort effort);

@@ -43,27 +43,27 @@ static int read_header(struct needle_read *r, struct volume_gen *g, enum range_e
     return 0;
 }
 
-/* Reads n bytes at pos through the page cache into r->data. With `cached` they go into the loop's scratch buffer, and otherwise
- * into a buffer that r owns. */
-static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint64_t pos, size_t n, bool cached)
+/* Reads n bytes at pos through the page cache into r->data. With RANGE_CACHED they go into the loop's scratch buffer, and
+ * otherwise into a buffer that r owns. */
+static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint64_t pos, size_t n, enum range_effort effort)
 {
-    void *buf = cached ? loop_scratch(r->loop) : (r->buf = malloc(n + 1));
+    void *buf = effort == RANGE_CACHED ? loop_scratch(r->loop) : (r->buf = malloc(n + 1));
     int rc;
 
     if (buf == NULL)
         return DFS_ENOMEM;
     if (n > NEEDLE_READ_SMALL_MAX)
         volume_gen_prefetch(g, pos, n);
-    rc = n > 0 ? needle_read_bytes(g, buf, n, pos, cached) : 0;
+    rc = n > 0 ? read_bytes(g, buf, n, pos, effort) : 0;
     if (rc != 0)
         return needle_read_failed(r, g, rc);
     r->data = bytes_of(buf, n);
     return 0;
 }
 
-int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
+int needle_read_range(struct needle_read *r, struct volume_gen *g, enum range_effort effort)
 {
-    int rc = cached && r->range.bytes > NEEDLE_READ_SMALL_MAX ? DFS_EAGAIN : read_header(r, g, cached ? RANGE_CACHED : RANGE_WAIT);
+    int rc = effort != RANGE_WAIT && r->range.bytes > NEEDLE_READ_SMALL_MAX ? DFS_EAGAIN : read_header(r, g, effort);
 
     if (rc != 0)
         return rc;
@@ -74,10 +74,10 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
     if (direct != NULL)
         r->data = bytes_of(direct, n);
     else
-        rc = read_buffered(r, g, pos, n, cached);
+        rc = read_buffered(r, g, pos, n, effort);
     if (rc != 0)
         return rc;
-    volume_gen_read_good(g, cached);
+    volume_gen_read_good(g, effort == RANGE_CACHED);
     r->in_memory = true;
     if (volume_role(r->volume) == COLLECTION_FS)
         write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
@@ -99,6 +99,6 @@ int needle_read_range_into(struct needle_read *r, char *out, enum range_effort e
 
     if (rc != 0)
         return needle_read_failed(r, g, rc);
-    volume_gen_read_good(g, effort != RANGE_WAIT);
+    volume_gen_read_good(g, effort == RANGE_CACHED);
     return header_rc;
 }

@@ -275,7 +275,10 @@ static int run(struct round *r, const struct needle_map_stats *stats)
         return rc;
     if (!grace_period_is_over(&p->grace, &r->volume->read_sections) || raw_copy_may_continue(r))
         return DFS_EBUSY;
-    return punch_dead(r);
+    ring_gate_close(&r->volume->ring_gate);
+    rc = punch_dead(r);
+    ring_gate_open(&r->volume->ring_gate);
+    return rc;
 }
 
 static int run_and_account(struct round *r)
