@@ -8,7 +8,6 @@ import ctypes
 import errno
 import glob
 import os
-import platform
 import re
 import signal
 import struct
@@ -16,10 +15,10 @@ import sys
 import zlib
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import seccomp
 from kit.checks import Checks, arguments
 from kit.client import ask, form
 from kit.node import Server
-from kit.system import temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -116,39 +115,12 @@ c.equal('and gives its memory back', thumbnail(s, fids['alone.png']), SCALED)
 c.equal('no warning of the sandbox', [x for x in s.warnings() if 'sandbox' in x], [])
 c.equal('the server ends', s.end(), 0)
 
-# Numbers of x86-64 and arm64.
-CALLS = {'pidfd_open': (434, 434), 'close_range': (436, 436), 'memfd_create': (319, 279), 'preadv2': (327, 286), 'statx': (332, 291),
-         'sync_file_range': (277, 84), 'getrandom': (318, 278), 'sched_setattr': (314, 274), 'mincore': (27, 232), 'fallocate': (285, 47),
-         'faccessat2': (439, 439), 'epoll_pwait2': (441, 441), 'renameat2': (316, 276), 'prctl': (157, 167)}
-WRAPPER = '''#!{python}
-import ctypes, os, signal, struct, sys
-signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-code, libc, n = {code!r}, ctypes.CDLL(None), ctypes.c_ulong
-held = ctypes.create_string_buffer(code)
-assert libc.prctl(38, n(1), n(0), n(0), n(0)) == 0
-assert libc.prctl(22, n(2), struct.pack('HP', len(code) // 8, ctypes.addressof(held)), n(0), n(0)) == 0
-os.execv({dfs!r}, [{dfs!r}, *sys.argv[1:]])
-'''
-
-
-def rejecting(names, error):
-    """A program that runs dfs under a seccomp filter which fails those calls, and with SIGCHLD ignored as some supervisors leave it."""
-    column = ('x86_64', 'aarch64').index(platform.machine())
-    rules = [x for name in names for x in ((0x15, 0, 1, CALLS[name][column]), (6, 0, 0, 0x50000 | error))]
-    code = b''.join(struct.pack('HBBI', *x) for x in ((0x20, 0, 0, 0), *rules, (6, 0, 0, 0x7fff0000)))
-    path = os.path.join(temp_dir(), 'dfs')
-    with open(path, 'w') as f:
-        f.write(WRAPPER.format(python=sys.executable, code=code, dfs=os.path.abspath(o.dfs)))
-    os.chmod(path, 0o755)
-    return path
-
-
 large = os.urandom(5 << 20)
-for error in (errno.ENOSYS, errno.EPERM) if platform.machine() in ('x86_64', 'aarch64') else ():
-    for names in (set(CALLS) - {'prctl'}, {'prctl'}):
+for error in (errno.ENOSYS, errno.EPERM) if seccomp.IS_SUPPORTED else ():
+    for names in (set(seccomp.CALLS) - {'prctl'}, {'prctl'}):
         what = f'{errno.errorcode[error]} from {"prctl" if "prctl" in names else "newer calls"}'
         # Without getrandom(), OpenSSL cannot make the CA of a cluster key, and dfs rightly logs that as an error.
-        s = Server(rejecting(names, error), options=['-volume.durability=paced', '-master.generateKey=false'])
+        s = Server(seccomp.rejecting(o.dfs, names, error), options=['-volume.durability=paced', '-master.generateKey=false'])
         c.equal(f'{what}: an image is scaled', thumbnail(s, store(s, 'c.png', png(200, 200))), SCALED)
         c.ok(f'{what}: a large file is stored and read', ask(s.volume, '/' + store(s, 'large', large))[2] == large)
         c.equal(f'{what}: the log says whether the sandbox is missing', 'without a sandbox' in s.log_text(), 'prctl' in names)

@@ -206,6 +206,11 @@ def single_reads(addr):
     return gets - lists + ranges
 
 
+def ring_reads(addr: str) -> int:
+    """The reads of a volume server that have waited for the disk through io_uring since its start.  A list counts once."""
+    return int(metric(addr, 'dfs_volume_ring_reads_total') or 0)
+
+
 def vacuum(master, threshold=0):
     """Asks for a vacuum and waits until it has ended; its results."""
     status, _, body = get(f'http://{master}/vol/vacuum?garbageThreshold={threshold}')
