@@ -3,7 +3,8 @@ import contextlib
 import functools
 import time
 
-from kit.client import NoResponse, metric
+from kit import simulation
+from kit.client import NoResponse, metric, ring_reads
 from kit.nemesis import fault
 
 LOCAL_REQUESTS = 'dfs_volume_local_requests_total'
@@ -55,7 +56,7 @@ class HostedFaults:
 
     def __init__(self, rig, seed):
         super().__init__(rig, seed)
-        self.local_requests = {}  # by the process of a node
+        self.local_requests, self.ring_reads = {}, {}  # by the process of a node
 
     @classmethod
     def faults(cls):
@@ -64,7 +65,8 @@ class HostedFaults:
     @fault('gateway', 'server')
     def hang_local_disk(self):
         node = self.busy_gateway().node
-        with self.rig.machines.flushes(node, 'hanging'):
+        reads = simulation.disk_at(node.mdir).fault('hanging reads') if simulation.ACTIVE else contextlib.nullcontext()
+        with self.rig.machines.flushes(node, 'hanging'), reads:
             self.load.rush(HANG_S / 10)
             time.sleep(HANG_S)
             yield
@@ -76,8 +78,12 @@ class HostedFaults:
         for gateway in self.rig.gateways:
             with contextlib.suppress(NoResponse):
                 self.local_requests[gateway.p] = int(metric(gateway.node.volume, LOCAL_REQUESTS) or 0)
+                self.ring_reads[gateway.p] = ring_reads(gateway.node.volume)
         self.counts['(requests without a socket)'] = sum(self.local_requests.values())
+        self.counts['(reads on a ring)'] = sum(self.ring_reads.values())
 
     def report(self, c, faults, rounds, evidence):
         super().report(c, faults or self.faults(), rounds, evidence)
         c.ok('gateways have served their own requests', self.counts['(requests without a socket)'] > 0)
+        if simulation.ACTIVE:  # a real page cache holds all the data
+            c.ok('their nodes have read through rings', self.counts['(reads on a ring)'] > 0)
