@@ -412,7 +412,7 @@ static void watch_time(struct session *s)
     bool has_slot = s->server && s->phase == HANDSHAKING && !s->step_submitted;
     uint64_t took_ms = s->client_took_ms + now_ms - s->client_turn_ms;
     /* Adds jitter, so that clients that connected together are not all closed in one loop iteration. */
-    uint64_t check_ms = (took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2) + rand_mix64((uintptr_t)s) % (FAIR_MS / 2);
+    uint64_t check_ms = (took_ms < FAIR_MS ? FAIR_MS - took_ms : FAIR_MS / 2) + rand_below(FAIR_MS / 2);
 
     if (now_ms >= s->deadline_ms || (has_slot && took_ms >= FAIR_MS && handshake_slot_is_contended(&s->handshake_slot)))
         set_broken(s, ETIMEDOUT);
