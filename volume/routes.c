@@ -1,4 +1,8 @@
-/* The HTTP routes of the volume server, with the permission, ports, methods and handler of each. */
+/* Routes the volume server's HTTP requests: on_request() finds the route in a table, checks its permission, and calls its handler.
+ *
+ * A *needle* is a stored file, and a *token* is a JWT that permits access to one needle. The *cluster key* is the secret by which
+ * the servers know each other. A *gateway* is a daemon that keeps S3 objects, file systems or virtual disks, and its *journals*, in
+ * volumes of its own. A *tenant* is the party that is charged for a request's load on the disks. */
 #include "volume/routes.h"
 
 #include "needle/check.h"
@@ -92,7 +96,7 @@ static void serve_shard(struct http_req *r, struct bytes path)
     holder_request(routed_port_of(r)->health->holder, r, path);
 }
 
-/* Routes that other implementations have, and this server does not. */
+/* These two reject the routes that other implementations of SeaweedFS's API have, and this server does not. */
 static void reply_no_admin(struct http_req *r, struct bytes path)
 {
     vs_reply_error(r, 501, "'%.*s' is not implemented: volumes are managed over gRPC", BYTES_SHOWN(path, 100));
@@ -110,15 +114,15 @@ enum {
     READS = 1 << HTTP_GET | 1 << HTTP_HEAD,
     WRITES = 1 << HTTP_POST | 1 << HTTP_PUT,
     DELETES = 1 << HTTP_DELETE,
-    ANY = READS | WRITES | DELETES | 1 << HTTP_OTHER, /* SeaweedFS ignores the method there, and some probes use POST */
+    ANY = READS | WRITES | DELETES | 1 << HTTP_OTHER, /* SeaweedFS ignores the method of status pages, and some probes use POST */
 };
 
 struct route {
     const char *path;
     enum permission permission;
     unsigned ports, methods;
-    void (*run)(struct http_req *r, const struct health_sources *s); /* for exactly that path, or */
-    void (*run_below)(struct http_req *r, struct bytes path);        /* for all paths with that prefix */
+    void (*run)(struct http_req *r, const struct health_sources *s); /* the handler of exactly `path`, or NULL */
+    void (*run_below)(struct http_req *r, struct bytes path);        /* the handler of all paths that begin with `path`, or NULL */
 };
 
 /* The first matching route is used. The routes for files come last. */
@@ -150,7 +154,8 @@ static const struct route routes[] = {
     {"", PERM_WRITE, MAIN, DELETES, NULL, delete_file},
 };
 #define FILE_ROUTES 3u
-/* These are chosen by the query.  No token covers all ids of a group. */
+/* Two routes that the query selects, not the path: a *group*, which is several replicated writes in one request, and a read of
+ * several ranges. Only a server may send a group, because no token covers all its ids. */
 static const struct route group_route = {"", PERM_SERVER, MAIN, 1 << HTTP_POST, NULL, write_group};
 static const struct route range_list_route = {"", PERM_READ, MAIN, 1 << HTTP_GET, NULL, read_ranges};
 
@@ -187,9 +192,10 @@ static void reply_no_route(struct http_req *r)
 
 /* ---- steps of a request ---- */
 
-/* A token may be enough for SeaweedFS's replicated writes. dfs servers send more parameters, and a key with them. Without a key
- * file they get a key only from a dfs master, so it is then required only for a delete without a cookie, which happens under no
- * other master.  A dfs server that lacks a generated key is in no managed set, but still sends timestamps, which are ignored. */
+/* Sets the permission that a write with type=replicate needs. A token may be enough for SeaweedFS's replicated writes, but a write
+ * with the parameters that only dfs servers send needs the cluster key. A delete that ignores the file id's cookie always needs the
+ * permission of a server. If the cluster has generated its key, a timestamp alone is not such a parameter, because a dfs server
+ * that lacks that key still sends timestamps, which are ignored. */
 static void ask_as_replica(const struct http_params *params, struct gate_request *q)
 {
     struct replica_params t;
@@ -206,7 +212,7 @@ static bool names_journal_needle(struct data_path *s, struct bytes path)
     return fid_parse_path(path, &file) == 0 && store_volume_holds_journals(s->store, file.fid.volume_id);
 }
 
-/* For any other file, the parameter is ignored like an unknown one. */
+/* Whether the request reads several ranges of journals. For a file that is not in a journal, the list in the query is ignored. */
 static bool is_range_list(struct http_req *r, struct bytes path)
 {
     return range_list_is_query(r->head.query) && r->head.method == HTTP_GET && vs_port_of(r)->kind == PORT_MAIN &&
@@ -221,7 +227,8 @@ static bool names_gateway_needle(struct data_path *s, struct bytes path)
     return fid_parse_path(path, &file) == 0 && store_volume_facts(s->store, file.fid.volume_id, &v) && v.role != COLLECTION_USER;
 }
 
-/* The last id of a run of deletes, or none.  The handler rejects invalid parameters. */
+/* Returns the last file id of a delete that removes several keys, or none for a plain delete. The handler rejects invalid
+ * queries. */
 static struct bytes last_of_run(const struct http_params *params, struct bytes path, char text[FID_TEXT_MAX])
 {
     struct fid_path file;
@@ -234,7 +241,7 @@ static struct bytes last_of_run(const struct http_params *params, struct bytes p
     return bytes_of(text, fid_format(&file.fid, text));
 }
 
-/* Returns false after responding with an error. */
+/* Checks that the request has the permission that its route needs. Returns false after responding with an error. */
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
     struct data_path *s = vs_of(r);
@@ -254,7 +261,7 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         http_params_release(params);
     }
     q.is_for_gateway = route->path[0] == '\0' && keyring_count() != 0 && names_gateway_needle(s, path);
-    if (route == &range_list_route) { /* the token for its path does not cover the other needles */
+    if (route == &range_list_route) { /* a token for the path does not cover the other needles in the list */
         q.file = BYTES_NONE;
         q.is_for_gateway = keyring_count() != 0;
     }
@@ -266,7 +273,8 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
     return false;
 }
 
-/* Without a cluster key, only the allowlist tells a gateway from a client. */
+/* Whether the sender may be a gateway, and so may name a tenant. Without a cluster key, only the allowlist of addresses tells a
+ * gateway from a client. */
 static bool may_be_gateway(struct http_req *r)
 {
     return vs_port_of(r)->kind == PORT_MAIN && (keyring_count() != 0 || gate_lists_sender(vs_port_of(r)->gate, r));
@@ -282,7 +290,7 @@ static void take_tenant(struct http_req *r, const struct route *route, struct by
         request_tenant_accept(r, name);
 }
 
-/* An upload without an id is counted by its handler. */
+/* Charges a finished request for a file to its tenant. An upload whose path has no file id is charged by its handler instead. */
 static void count_load(const struct http_req *r)
 {
     struct fid_path file;
@@ -324,7 +332,7 @@ static int on_body(struct http_req *r, struct bytes in, size_t *taken)
 {
     struct vs_request *q = r->user;
     if (q == NULL || q->on_body == NULL) {
-        *taken = in.n; /* the body of a GET: skipped */
+        *taken = in.n; /* discard a body that the handler does not want, such as that of a GET */
         return 0;
     }
     return q->on_body(r, in, taken);

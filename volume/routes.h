@@ -4,7 +4,7 @@
 
 #include "volume/health/sources.h"
 
-/* The argument of an HTTP server that runs vs_http_handler is the `listener` of this struct. */
+/* One listening port.  An HTTP server that runs vs_http_handler must get the address of `listener` as its argument. */
 struct routed_port {
     struct vs_port listener;
     const struct health_sources *health;

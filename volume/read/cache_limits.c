@@ -1,4 +1,5 @@
-/* Rebuilds Cache-Control (RFC 9111, 5.2.2) and Expires within the limits of a response. */
+/* Rebuilds a response's Cache-Control (RFC 9111, 5.2.2) and Expires, so that no shared cache gets a private response, and no cache
+ * uses a blob after it has expired.  The values that were *asked for* come from the blob's upload or from the read's query. */
 #include "volume/read/cache_limits.h"
 
 #include <inttypes.h>
@@ -8,11 +9,11 @@
 #include "net/http/http_util.h"
 #include "net/text/ascii.h"
 
-#define DIRECTIVE_TEXT_MAX 24u          /* with its separator and its number */
-#define AGE_MAX_S          (1ull << 31) /* RFC 9111, 1.2.2 */
-#define HEURISTIC_DIVISOR  10u          /* RFC 9111, 4.2.2 */
+#define DIRECTIVE_TEXT_MAX 24u          /* the longest text of one directive, with its separator and its number */
+#define AGE_MAX_S          (1ull << 31) /* greater ages are reduced to this (RFC 9111, 1.2.2) */
+#define HEURISTIC_DIVISOR  10u          /* caches estimate a lifetime of a tenth of the content's age (RFC 9111, 4.2.2) */
 
-/* stale-while-revalidate and stale-if-error are missing, because they prolong the use of a response. */
+/* The directives that are kept.  stale-while-revalidate and stale-if-error are not, because they prolong the use of a response. */
 static const struct directive {
     const char *name;
     bool is_age, is_for_shared;
@@ -36,7 +37,7 @@ struct control {
     size_t n;
 };
 
-/* The number may be quoted.  Anything else counts as 0. */
+/* Parses the number of seconds in a directive such as max-age.  It may be quoted, and a value that is no number counts as 0. */
 static uint64_t parse_age_s(struct bytes v)
 {
     uint64_t age_s = 0;
@@ -45,7 +46,8 @@ static uint64_t parse_age_s(struct bytes v)
     return age_s;
 }
 
-/* `private` and `no-cache` lose a list of fields, and so apply to the whole response. */
+/* Appends a directive to c if it is known, new and allowed, and limits its age to left_s.  A list of fields after `private` or
+ * `no-cache` is dropped, so that the directive applies to the whole response. */
 static void add_directive(struct control *c, struct bytes directive, bool is_private, uint64_t left_s)
 {
     struct bytes name = BYTES_NONE;
@@ -73,8 +75,9 @@ static struct bytes limit_control(struct control *c, struct bytes asked, struct 
     return bytes_of(c->text, c->n);
 }
 
-/* An invalid date means that the response has expired already.  If none was asked for, it is the one that a cache would estimate
- * from the blob's age, because a later one would keep a deleted blob in caches for longer.  max-age takes precedence over it. */
+/* Returns the Expires date: the one that was asked for, but no later than the blob's expiry.  An invalid date counts as long past.
+ * If none was asked for, the date is what a cache would estimate from the blob's age, because a later one would keep a deleted blob
+ * in caches for longer.  Caches prefer max-age to this date. */
 static struct bytes limit_expires(struct bytes asked, struct cache_limits limits, uint64_t now_s, char out[HTTP_DATE_BYTES + 1])
 {
     uint64_t age_s = limits.modified_s != 0 ? now_s - min_u64(now_s, limits.modified_s) : 0;
@@ -99,7 +102,7 @@ void cache_add_headers(struct http_req *r, struct cache_limits limits, struct by
         http_reply_header(r, "Expires", expires);
 }
 
-/* CDNs have names of their own that end like Cache-Control (RFC 9213). */
+/* Matches the ends of names, because CDNs obey headers of their own such as CDN-Cache-Control (RFC 9213). */
 bool cache_forbids_header(struct cache_limits limits, struct bytes name)
 {
     static const struct bytes endings[] = {BYTES_LIT("-cache-control"), BYTES_LIT("surrogate-control"), BYTES_LIT("edge-control"),

@@ -1,4 +1,7 @@
-/* Fetches a record from shards: whole if it is small, and otherwise its trail and its data in pieces. */
+/* Reads an erasure-coded record from its *shards*, which are on servers called *holders* (coded_read.h).
+ *
+ * The local *stub* gives the record's checksum and its offset in the *content*, the bytes that the shards encode. A small record is
+ * fetched whole. For a large one, the *load* fetches the *trail*, the metadata behind the data, and the first piece of data. */
 #include "volume/read/coded_read.h"
 
 #include <inttypes.h>
@@ -12,26 +15,27 @@
 #include "volume/read/summed_chunk.h"
 
 #define HEDGE_MS                    200u
-/* Less than RELAY_STALL_MS, so that a server which has proxied the request gets a response. */
+/* A holder counts as failed after this much silence. It is below RELAY_STALL_MS, so that a proxying server still gets a response. */
 #define STALL_MS                    8000u
-/* Reconstructions on all loops together get this fraction of -poolMB. */
+/* Reconstructing missing data may use this fraction (1/n) of the memory budget -poolMB, on all loops together. */
 #define RECONSTRUCTION_POOL_DIVISOR 8u
 
 /* Pieces end at multiples of this in the content, so holders verify no block twice. One is sent while the next is fetched. */
 #define PIECE_BYTES    SHARD_PIECE_BYTES
 #define PIECES         2u
-/* A HEAD fetches a record up to this length whole, which costs the holder less than verifying a block. */
+/* A HEAD request fetches a record of up to this length whole, which costs the holder less than verifying a block of the shard. */
 #define HEAD_WHOLE_MAX (64u << 10)
 #define HEAD_BYTES     (NEEDLE_HEADER_BYTES + 4u)
 
-/* How a whole record is fetched until it passes its check. The second way finds a corrupt block, and has its holder repair it. */
+/* The ways in which a whole record is fetched, in turn, until it passes its check: unverified, verified by the holder (which then
+ * repairs a corrupt block), and reconstructed from the other shards. */
 static const unsigned whole_attempts[] = {SHARD_UNVERIFIED, 0, SHARD_RECONSTRUCTED};
 
 struct piece {
     struct shard_read read;
     struct coded_read *owner;
-    uint64_t first, end; /* in the data; equal if the piece is unused */
-    int rc;              /* DFS_EAGAIN while it is being fetched */
+    uint64_t first, end; /* the piece's range in the record's data; equal if the piece is unused */
+    int rc;              /* the result of the fetch; DFS_EAGAIN while it is in progress */
 };
 
 struct coded_read {
@@ -42,17 +46,17 @@ struct coded_read {
     void *arg;
     bool awaited;
 
-    struct shard_layout layout; /* the last one known, so that a download outlasts the retirement of its shard set */
+    struct shard_layout layout; /* the last known holders, so that a download goes on after the shards have been retired */
     struct stub stub;
 
     bool loading;
     uint32_t attempt;
-    struct shard_read record; /* all of it, or its trail */
+    struct shard_read record; /* the fetch of the whole record, or of its trail */
     bool has_metadata;
 
     struct answer_share share;
     struct piece pieces[PIECES];
-    struct piece *needed; /* before the load or the download can go on */
+    struct piece *needed; /* the piece that must arrive before the load or the download can go on, or NULL */
     uint64_t crc_bytes;   /* the data up to here is covered by crc */
     uint32_t crc;
 };
@@ -65,7 +69,7 @@ static void wake(struct coded_read *c, int rc)
     c->ready(c->arg, rc);
 }
 
-/* Fetches bytes of the record. Returns DFS_EAGAIN or an error. Holders may change during a download. */
+/* Starts fetching bytes of the record, after looking up the holders again, as they may change. Returns DFS_EAGAIN or an error. */
 static int fetch(struct coded_read *c, struct shard_read *read, uint64_t at, uint64_t bytes, unsigned flags,
                  void (*done)(struct shard_read *r, int rc))
 {
@@ -142,7 +146,8 @@ static void fetch_piece(struct coded_read *c, struct piece *p, uint64_t off, uin
     p->rc = fetch(c, &p->read, at, p->end - off, 0, on_piece);
 }
 
-/* Makes the piece at `off` the needed one, and has the other one fetch what follows it. */
+/* Makes the piece at `off` the needed one and fetches it if necessary. The other of the two pieces fetches the data that
+ * follows. */
 static void need_piece(struct coded_read *c, uint64_t off, uint64_t end)
 {
     unsigned i = covers(&c->pieces[1], off) ? 1 : 0;
@@ -155,7 +160,8 @@ static void need_piece(struct coded_read *c, uint64_t off, uint64_t end)
     c->needed = p;
 }
 
-/* Data that is read from its start is also checked against the record's checksum, before its last piece is sent. */
+/* Adds a piece to the CRC of a download that began at the start of the data. Returns DFS_ECORRUPT at the last piece if it is
+ * wrong. */
 static int check_data(struct coded_read *c, const struct piece *p)
 {
     if (!covers(p, c->crc_bytes))
@@ -202,7 +208,8 @@ static void on_trail(struct shard_read *read, int rc)
     wake(c, rc != 0 ? rc : load_result(c));
 }
 
-/* The first piece is part of the load, so that its failure can still be a status, or a reason to ask a peer. */
+/* Reserves memory for the pieces, and starts fetching the first. That piece is part of the load, so that its failure can still
+ * become the status of the response, or a reason to ask another replica. */
 static int begin_download(struct coded_read *c, struct bytes range)
 {
     struct http_range ranges[HTTP_RANGES_MAX];
@@ -219,7 +226,8 @@ static int begin_download(struct coded_read *c, struct bytes range)
     return 0;
 }
 
-/* Shards have checksums of their own, so neither those of an S3 chunk nor its name are worth a read. */
+/* Whether the trail must be fetched, because it has a name, type or headers. Those of an S3 object's chunk are never needed: they
+ * are its name and its checksums, and shards have checksums of their own. */
 static bool needs_trail(const struct coded_read *c)
 {
     return (c->stub.flags & (NEEDLE_HAS_NAME | NEEDLE_HAS_MIME | NEEDLE_HAS_PAIRS)) != 0 && !read_is_summed_chunk(c->nr);

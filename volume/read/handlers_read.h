@@ -4,13 +4,13 @@
 
 #include "volume/http/handlers.h"
 
-/* Responds to a read of the file at `path`, which has no escapes.  On the request's loop. */
+/* Responds to a read of the file at `path`, which is percent-decoded.  Call it on the request's event loop. */
 void vs_read_request(struct http_req *r, struct bytes path);
-/* Creates what the loop needs for reads.  On its thread.  DFS_ENOMEM. */
+/* Creates the state that an event loop needs for reads.  Call it on the loop's thread.  Returns 0 or DFS_ENOMEM. */
 int vs_read_loop_init(struct vs_loop *l);
-/* Ends the reads that wait for a leader.  After the loop has ended. */
+/* Rejects the reads that still wait for a replica that is known to be current.  Call it after the loop has ended. */
 void vs_read_loop_stop(struct vs_loop *l);
-/* Frees what the loop keeps between reads.  After the loop has ended. */
+/* Frees what the loop keeps between reads.  Call it after the loop has ended. */
 void vs_read_loop_release(struct vs_loop *l);
 
 #endif

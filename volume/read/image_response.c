@@ -1,4 +1,6 @@
-/* Queues an image request, fetches the stored image, reserves memory for the worker, and responds with its result. */
+/* Responds with a scaled image (image_response.h). A request waits for a *slot*, the right to hold an image, and fetches the stored
+ * image. It then waits for a *grant*, the memory for the worker process that scales it, and responds with the worker's result. A
+ * *share* is a reservation of the server's memory for responses. */
 #include "volume/read/image_response.h"
 
 #include <stdio.h>
@@ -11,29 +13,29 @@
 #include "volume/read/image_scale.h"
 #include "volume/read/relay.h"
 
-#define GRANT_MAX (1u << 30) /* enough to decode IMAGE_PIXELS_MAX in any format */
+#define GRANT_MAX (1u << 30) /* the largest grant; enough to decode IMAGE_PIXELS_MAX in any format */
 
 struct image_read {
     struct read_op *op;
     struct in_flight_waiter waiter;
-    bool counted; /* it holds one of the image slots */
+    bool counted; /* the request holds a slot */
     struct answer_share share;
     struct in_flight_waiter memory_waiter;
-    uint64_t grant_bytes;       /* memory for the worker */
-    bool granted;               /* it is counted in data_path.image_memory */
+    uint64_t grant_bytes;       /* the size of the grant */
+    bool granted;               /* the grant is counted in data_path.image_memory */
     struct answer_share excess; /* the part of the grant above IMAGE_WORKERS_BYTES */
     struct relay relay;
     struct image_params wanted;
     enum image_format as;
     uint64_t length;    /* for read_response(), if the image is served unchanged */
-    bool gzip_encoding; /* the same */
-    int fd;             /* the bytes of the image received so far; -1: none */
+    bool gzip_encoding; /* also for read_response() */
+    int fd;             /* an in-memory file with the bytes of the image received so far; -1: none */
     uint64_t want, got; /* expected and received bytes, after decompression */
-    int rejection;      /* why it is not fetched: DFS_ETOOBIG, DFS_EBUSY */
-    bool busy;          /* it is waiting in a queue, or running on the pool */
+    int rejection;      /* why the image is not fetched or examined, such as DFS_ETOOBIG or DFS_EBUSY; or 0 */
+    bool busy;          /* the request is waiting in a queue, or has work on the thread pool */
     struct work work;
     enum image_verdict verdict;
-    const char *unscaled; /* why it is served as stored although it needs scaling, or NULL */
+    const char *unscaled; /* why the image is served as stored although it needs scaling, or NULL */
     char *data;           /* the scaled image */
     size_t data_n;
 };
@@ -58,7 +60,7 @@ static struct image_params params_of(const struct http_params *p)
     };
 }
 
-/* The format of the result: that of the extension, or else of the stored media type. */
+/* Returns the format of the result: that of the file name's extension, or else of the stored media type. */
 static enum image_format format_of(const struct read_op *op, struct bytes name)
 {
     enum image_format format = image_format_by_ext(op->ext.n > 0 ? op->ext : http_name_ext(name));
@@ -129,7 +131,8 @@ static void reject_unread(struct read_op *op, int rc)
         reject(op, 503, "unavailable", "this image cannot be read now");
 }
 
-/* An image that cannot be scaled is served as stored, as in SeaweedFS, because a web page can still display it. */
+/* Responds with the stored image, unscaled. As in SeaweedFS, a failure to scale is no error, because a web page can still show
+ * it. */
 static void respond_stored(struct read_op *op, const char *why)
 {
     struct image_read *g = op->image;
@@ -153,7 +156,7 @@ static void tell_of_library(void)
 static void respond_scaled(struct read_op *op)
 {
     struct image_read *g = op->image;
-    answer_share_give(&g->share); /* the share of the stored image */
+    answer_share_give(&g->share); /* exchange the share for the stored image for one for the result */
     if (answer_share_take(&g->share, op->l, op->r, g->data_n) != 0) {
         reject_unread(op, DFS_EBUSY);
         return;
@@ -208,12 +211,12 @@ static void submit(struct image_read *g, void (*run)(struct work *w), void (*don
         return;
     }
     await(g);
-    /* All work on this pool is privileged, or the pool would keep one thread in reserve. */
+    /* Mark all work as privileged, because the pool keeps one thread in reserve for such work, which would otherwise stay idle. */
     g->work = (struct work){.loop = op->l->loop, .privileged = true, .run = run, .done = done};
     work_submit(op->l->data->images, &g->work);
 }
 
-/* An eighth of the memory for responses is left to others. */
+/* Returns the largest possible grant: the workers' own memory, and the memory for responses except for an eighth and g's share. */
 static uint64_t grant_max(const struct image_read *g)
 {
     uint64_t pool_bytes = g->op->l->data->node->o.pool_bytes, kept = pool_bytes / 8 + g->share.bytes;
@@ -229,7 +232,7 @@ static void scaled(struct read_op *op, int)
         response_verdict(op);
         return;
     }
-    g->grant_bytes = min_u64(2 * g->grant_bytes, grant_max(g)); /* the estimate was too low */
+    g->grant_bytes = min_u64(2 * g->grant_bytes, grant_max(g)); /* the worker ran out of memory, so retry with more */
     ask_for_memory(op);
 }
 
@@ -294,7 +297,8 @@ static void estimated(struct read_op *op, int rc)
     }
 }
 
-/* On the pool, because the frame header of a JPEG may come after megabytes of other segments. */
+/* Estimates the worker's memory. This runs on the thread pool, because a JPEG's dimensions may follow megabytes of other
+ * segments. */
 static void run_estimate(struct work *w)
 {
     struct image_read *g = CONTAINER_OF(w, struct image_read, work);
@@ -348,7 +352,7 @@ static void on_ready(struct relay *y)
 static void on_head(struct relay *y, const struct http_head *head)
 {
     struct image_read *g = CONTAINER_OF(y, struct image_read, relay);
-    g->op->stale |= http_header_get(head, STALE_HEADER).n > 0; /* the replica may have lost its lease meanwhile */
+    g->op->stale |= http_header_get(head, STALE_HEADER).n > 0; /* the replica may have become stale since the first lookup */
     g->want = head->has_length ? head->content_length : UINT64_MAX;
     if (g->want > IMAGE_BYTES_MAX)
         g->rejection = DFS_ETOOBIG;
@@ -363,7 +367,7 @@ static void on_failed(struct relay *y, int rc)
     read_op_arrived(CONTAINER_OF(y, struct image_read, relay)->op, rc != 0 ? rc : DFS_EUNAVAILABLE, collected);
 }
 
-/* Returns DFS_EAGAIN while the image is being fetched. */
+/* Requests the stored image from this server's own address. Returns DFS_EAGAIN while the image is being fetched. */
 static int ask(struct image_read *g)
 {
     struct read_op *op = g->op;
@@ -420,7 +424,7 @@ static void on_turn(struct in_flight_waiter *p, int rc)
     read_op_arrived(g->op, rc, begin);
 }
 
-/* The stored file may end up being the response, so its bytes in memory are kept and counted. */
+/* Copies the stored bytes that are already in memory, and takes a share for them, because they may end up being the response. */
 static int keep(struct image_read *g)
 {
     struct read_op *op = g->op;

@@ -1,11 +1,12 @@
 /* Responds with an image in the requested size (?width=, ?height=, ?mode=fit|fill, ?crop_x1=, crop_y1, crop_x2, crop_y2).
  *
- * The server fetches the whole image from its own address like any file, so the image may be large, compressed, chunked, or
- * corrupt here and intact on a peer. Its memory counts against the limit for responses (answer_share.h). Loop thread; a pool
- * (data_path.images) waits for the workers, and its size limits how many images are processed at once.
+ * The server fetches the whole image from its own address like any file, so the image may be large, compressed, chunked, or corrupt
+ * here and intact on another replica. Its memory counts against the limit for responses (answer_share.h). A *worker* process then
+ * scales it. Each worker is awaited by a thread of the pool data_path.images, so the pool's size limits their number.
  *
  * The workers share IMAGE_WORKERS_BYTES: each waits until its estimate fits, and cannot use more than it was granted. One that
- * needs more than all of that runs alone, and takes the rest from the memory for responses. */
+ * needs more than all of that runs alone, and takes the rest from the memory for responses. Call these functions on the request's
+ * loop. */
 #ifndef DFS_VOLUME_READ_IMAGE_RESPONSE_H
 #define DFS_VOLUME_READ_IMAGE_RESPONSE_H
 
@@ -13,7 +14,8 @@
 
 #define IMAGE_THREADS_MAX 4u
 #define IMAGE_WORKERS_BYTES (160u << 20)
-/* Per thread, one image is processed and one is fetched. All others wait in a queue, without memory for their data. */
+/* For each thread of the pool, one image is scaled and one is fetched. All others wait in a queue, without memory for their
+ * data. */
 #define IMAGE_SLOTS_PER_THREAD 2u
 #define IMAGE_QUEUE_MS          (5u * 60u * 1000u)
 
@@ -28,7 +30,7 @@ void image_response(struct read_op *op, struct bytes name, uint64_t length, bool
 const char *image_unscaled(const struct image_read *g);
 
 void image_read_free(struct image_read *g);
-/* Call it when the client is gone. Returns true if no work is in flight any more. */
+/* Stops fetching the image because the client is gone. Returns true if no work is in flight any more, so that g may be freed. */
 bool image_read_stop(struct image_read *g);
 
 #endif

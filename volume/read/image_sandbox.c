@@ -15,7 +15,7 @@
 #include "net/sys/process.h"
 #include "volume/read/image_worker.h"
 
-/* The system calls of the filter have the same names on all of these. */
+/* The architectures that get a filter.  The system calls that it allows have the same names on all of them. */
 #if defined(__x86_64__) && defined(__LP64__)
 #define NATIVE_ARCH AUDIT_ARCH_X86_64
 #elif defined(__aarch64__) && defined(__AARCH64EL__)
@@ -45,7 +45,7 @@ void image_sandbox_raise_oom_score(void)
     fclose(f);
 }
 
-/* Fails only where the hard limit is lower already. */
+/* Sets a resource limit.  The result is ignored, because the call fails only if the hard limit is lower already. */
 static void limit(int resource, rlim_t value)
 {
     struct rlimit r = {value, value};
@@ -55,7 +55,7 @@ static void limit(int resource, rlim_t value)
 
 #define ALLOW(name) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_##name, 0, 1), BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
 
-/* Every call that is not listed fails with EPERM. */
+/* Installs the seccomp filter, under which every system call that is not listed fails with EPERM.  Returns whether that worked. */
 static bool filter_system_calls(void)
 {
 #ifdef NATIVE_ARCH

@@ -1,4 +1,4 @@
-/* Spawns the image worker, and exchanges the images with it through in-memory files. */
+/* Spawns the worker process that scales an image, and exchanges the source and the result with it through in-memory files. */
 #include "volume/read/image_scale.h"
 
 #include <errno.h>
@@ -18,7 +18,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define ALIVE_FD 3 /* in the process: the write end of a pipe, which closes when it exits */
+#define ALIVE_FD 3 /* the worker's descriptor for the write end of a pipe, whose closing tells the server that it has exited */
 
 int image_file_new(int *fd)
 {
@@ -59,7 +59,7 @@ int image_file_estimate(int fd, size_t n, enum image_format as, const struct ima
 }
 
 /* ---- the process ---- */
-/* 0 or an errno. */
+/* Spawns the worker with `in` and `out` as its standard input and output, and `alive` as ALIVE_FD.  Returns 0 or an errno. */
 static int start(int in, int out, int alive, char *const argv[], pid_t *pid)
 {
     static char *const no_environment[] = {NULL};
@@ -89,15 +89,15 @@ static enum image_verdict verdict_of(int status)
 {
     static atomic_bool warned;
     int verdict = WEXITSTATUS(status) & ~IMAGE_UNCONFINED;
-    if (!WIFEXITED(status) || verdict > IMAGE_NO_MEMORY) /* such as the loader's 127 */
+    if (!WIFEXITED(status) || verdict > IMAGE_NO_MEMORY) /* an unknown status, such as the dynamic loader's 127 */
         return IMAGE_FAILED;
     if ((WEXITSTATUS(status) & IMAGE_UNCONFINED) != 0 && !atomic_exchange(&warned, true))
         log_warning("images are decoded without a sandbox: no seccomp filter can be installed on this system");
     return (enum image_verdict)verdict;
 }
 
-/* Waits on a pipe, because pidfd_open() needs Linux 5.3 and some containers reject it.  The process is gone afterwards, whatever it
- * did: the signal does not change the status of one that is exiting already. */
+/* Waits up to IMAGE_WAIT_MS for the worker to exit, kills it, and returns its verdict.  The signal does not change the status of a
+ * process that is exiting already.  The wait is on a pipe, because pidfd_open() needs Linux 5.3 and some containers reject it. */
 static enum image_verdict wait_for(pid_t pid, int alive)
 {
     struct pollfd p = {alive, 0, 0};

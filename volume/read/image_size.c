@@ -10,7 +10,7 @@ static const struct {
     const char *ext, *type;
     enum image_format format;
 } formats[] = {
-    {".jpeg", "image/jpeg", IMAGE_JPEG}, {".jpg", "image/jpg", IMAGE_JPEG}, /* the second type is a common mistake */
+    {".jpeg", "image/jpeg", IMAGE_JPEG}, {".jpg", "image/jpg", IMAGE_JPEG}, /* image/jpg is a common mistake */
     {".png", "image/png", IMAGE_PNG},    {".gif", "image/gif", IMAGE_GIF},  {".webp", "image/webp", IMAGE_WEBP},
 };
 
@@ -51,19 +51,19 @@ static uint32_t le24(const uint8_t *p)
     return le16(p) | (uint32_t)p[2] << 16;
 }
 
-/* A frame header contains the size. The markers in the place of SOF4, 8 and 12 have other meanings. */
+/* Whether a JPEG marker begins a frame header (SOF), which has the image's size. Three markers in that range mean other things. */
 static bool is_frame_header(uint8_t marker)
 {
     return marker >= 0xc0 && marker <= 0xcf && marker != 0xc4 && marker != 0xc8 && marker != 0xcc;
 }
 
-/* Returns a frame header of which at least 9 bytes are present, or NULL. */
+/* Returns the frame header of a JPEG, or NULL unless at least 9 bytes of it are present. */
 static const uint8_t *find_frame_header(const uint8_t *p, size_t n)
 {
     size_t at = 2;
     while (at + 9 <= n && p[at] == 0xff) {
         uint8_t marker = p[at + 1];
-        if (marker == 0xff) { /* a fill byte */
+        if (marker == 0xff) { /* a fill byte, which may precede any marker */
             at++;
             continue;
         }
@@ -84,7 +84,7 @@ static bool probe_jpeg(const uint8_t *p, size_t n, uint32_t *width, uint32_t *he
     return true;
 }
 
-/* The lossy, lossless and extended formats each store the size differently. */
+/* Reads the size of a WebP image, which the lossy, lossless and extended formats each store differently. */
 static bool probe_webp(const uint8_t *p, size_t n, uint32_t *width, uint32_t *height)
 {
     if (n < 30)
@@ -129,9 +129,9 @@ enum image_format image_probe(struct bytes data, uint32_t *width, uint32_t *heig
 
 /* ---- how an image is to be shown ---- */
 #define EXIF_ORIENTATION 0x0112u
-#define ICC_HEAD_BYTES 14u /* its name, number and count of parts */
+#define ICC_HEAD_BYTES 14u /* what precedes the color profile in its JPEG segment: a name, a part number and a count of parts */
 
-/* Exif is a small TIFF file: a header that gives the byte order, and a table of 12-byte entries. */
+/* Returns the orientation in Exif data, or 1. Exif is a small TIFF file: a header with the byte order, and 12-byte entries. */
 static uint32_t exif_orientation(const uint8_t *p, size_t n)
 {
     if (n < 8 || (memcmp(p, "II*\0", 4) != 0 && memcmp(p, "MM\0*", 4) != 0))
@@ -149,7 +149,8 @@ static uint32_t exif_orientation(const uint8_t *p, size_t n)
     return 1;
 }
 
-/* A chunk has a length, a name, its data and a CRC. Browsers ignore Exif that follows the pixels. */
+/* Returns the orientation in a PNG's Exif chunk, or 1. A chunk has a length, a name, its data and a CRC. The search ends at the
+ * pixels (IDAT), because browsers ignore Exif that follows them. */
 static uint32_t png_orientation(const uint8_t *p, size_t n)
 {
     for (uint64_t at = 8; at + 12 <= n && memcmp(p + at + 4, "IDAT", 4) != 0; at += 12 + (uint64_t)be32_get(p + at))
@@ -169,9 +170,9 @@ struct image_marks image_marks_of(struct bytes data)
         return m;
     for (; at + 10 <= data.n && p[at] == 0xff; at += size) {
         uint8_t marker = p[at + 1];
-        size = marker == 0xff ? 1 : 2u + be16_get(p + at + 2); /* a fill byte, or a segment */
+        size = marker == 0xff ? 1 : 2u + be16_get(p + at + 2); /* the length of a fill byte, or of a segment */
         if (is_frame_header(marker)) {
-            if (p[at + 9] != 3) /* grey and CMYK images become RGB, for which their profile is wrong */
+            if (p[at + 9] != 3) /* not three components: grey and CMYK images become RGB, for which their profile is wrong */
                 m.colours = BYTES_NONE;
             return m;
         }
@@ -182,7 +183,7 @@ struct image_marks image_marks_of(struct bytes data)
         else if (marker == 0xe2 && size > 4 + ICC_HEAD_BYTES && memcmp(p + at + 4, "ICC_PROFILE\0\1\1", ICC_HEAD_BYTES) == 0)
             m.colours = bytes_of(data.p + at, size);
     }
-    m.colours = BYTES_NONE; /* there is no frame */
+    m.colours = BYTES_NONE; /* no frame header was found, so the profile may not be for RGB */
     return m;
 }
 
@@ -282,18 +283,19 @@ bool image_plan_as_stored(const struct image_params *w, uint32_t orientation, ui
 }
 
 /* ---- memory estimates ---- */
-#define TRUE_COLOR_BYTES 4u       /* of a pixel in libgd */
-#define ROW_OVERHEAD_BYTES 64u    /* libgd allocates each row by itself */
-#define COLUMN_BYTES 128u         /* the codecs' buffers of a few rows */
-#define CODEC_BYTES (2u << 20)    /* their tables */
-#define METADATA_BYTES (1u << 17) /* of a result: its header and a color profile */
+#define TRUE_COLOR_BYTES 4u       /* the size of a pixel in libgd, the library that scales images */
+#define ROW_OVERHEAD_BYTES 64u    /* for each row of pixels, because libgd allocates each by itself */
+#define COLUMN_BYTES 128u         /* for each column of pixels, because the codecs buffer a few rows */
+#define CODEC_BYTES (2u << 20)    /* the tables of the decoder and the encoder */
+#define METADATA_BYTES (1u << 17) /* the result's header and color profile */
 
-/* In bytes for each pixel of the result. */
+/* For each format, the encoder's memory and the largest length of the file, in bytes for each pixel of the result. */
 static const struct {
     uint8_t encoder, file;
 } result_costs[] = {[IMAGE_JPEG] = {2, 2}, [IMAGE_PNG] = {10, 5}, [IMAGE_GIF] = {4, 2}, [IMAGE_WEBP] = {12, 3}};
 
-/* A progressive JPEG is held whole as coefficients: two bytes for each sample of each component. */
+/* Returns the memory for the coefficients of a progressive JPEG, which is held whole: two bytes for each sample. 0 for other
+ * JPEGs. */
 static uint64_t jpeg_coefficient_bytes(const uint8_t *p, size_t n, uint64_t pixels)
 {
     const uint8_t *frame = find_frame_header(p, n);
@@ -309,7 +311,7 @@ static uint64_t jpeg_coefficient_bytes(const uint8_t *p, size_t n, uint64_t pixe
     return pixels * 2 * samples / finest;
 }
 
-/* What the decoder holds beside the true-color image. */
+/* Returns the memory that the decoder needs in addition to the decoded image. */
 static uint64_t decoder_bytes(enum image_format is, struct bytes data, uint64_t pixels)
 {
     enum { COLOR_TYPE_AT = 25, RGB = 2, GRAY_ALPHA = 4, RGB_ALPHA = 6 };
@@ -353,7 +355,8 @@ uint64_t image_memory_estimate(struct bytes data, enum image_format as, const st
     uint64_t fixed = IMAGE_PROCESS_BYTES + CODEC_BYTES + image_result_bytes_max(as, &plan);
     uint64_t source = bitmap_bytes(width, height), result = bitmap_bytes(plan.width, plan.height);
     uint64_t certain = fixed + source + max_u64(decoder_bytes(is, data, pixels), result);
-    /* The encoder's cost assumes random noise, so an image is worth trying even if that cost exceeds the limit. */
+    /* The encoder's cost is that for random noise, its worst case, so an image is worth trying even if that cost exceeds the
+     * limit. */
     uint64_t encoding = fixed + result + result_pixels * result_costs[as].encoder;
     return certain > limit_bytes ? UINT64_MAX : min_u64(max_u64(certain, encoding), limit_bytes);
 }

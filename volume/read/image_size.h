@@ -1,4 +1,4 @@
-/* Pure functions that read the dimensions of an image and compute its target size.
+/* Pure functions that read the dimensions of an image and compute its target size.  A *worker* is the process that scales it.
  *
  * The rules are those of SeaweedFS's ?width=, ?height= and ?mode=, so that pages made for SeaweedFS look the same. */
 #ifndef DFS_VOLUME_READ_IMAGE_SIZE_H
@@ -8,15 +8,15 @@
 
 #include "needle/bytes.h"
 
-#define IMAGE_PIXELS_MAX (64u << 20)   /* of source and result: 8192 x 8192, more than a camera of "50 megapixels" makes */
-#define IMAGE_BYTES_MAX (64u << 20)    /* of either file */
-#define IMAGE_PROCESS_BYTES (8u << 20) /* a worker with its libraries, before it decodes */
+#define IMAGE_PIXELS_MAX (64u << 20)   /* the limit for source and result: 8192 x 8192, more than a 50-megapixel photo */
+#define IMAGE_BYTES_MAX (64u << 20)    /* the limit on the length of the source file and of the result */
+#define IMAGE_PROCESS_BYTES (8u << 20) /* the memory of a worker with its libraries, before it decodes */
 
 enum image_format { IMAGE_NONE, IMAGE_JPEG, IMAGE_PNG, IMAGE_GIF, IMAGE_WEBP };
 
 /* Maps an extension such as ".jpg", ignoring case. Returns IMAGE_NONE for formats that are never scaled. */
 enum image_format image_format_by_ext(struct bytes ext);
-/* The same for a media type such as "image/jpeg", with any parameters. */
+/* Maps a media type such as "image/jpeg", which may have parameters, in the same way. */
 enum image_format image_format_by_type(struct bytes type);
 /* The media type of a format; empty for IMAGE_NONE. */
 struct bytes image_format_type(enum image_format format);
@@ -27,9 +27,10 @@ enum image_format image_probe(struct bytes data, uint32_t *width, uint32_t *heig
 /* The display metadata of a JPEG or PNG. The scaled image must look the same. */
 struct image_marks {
     uint32_t orientation; /* the Exif orientation, from 1 to 8; 1 = not rotated or mirrored */
-    struct bytes colours; /* the segment with the color profile; empty if that is absent, has several parts, or is not for RGB */
+    /* The JPEG segment with the color profile; empty if that is absent, has several parts, or is not for RGB. */
+    struct bytes colours;
 };
-/* Returns the defaults for other formats, and no color profile for a PNG. */
+/* Reads the display metadata of an image. A PNG gets no color profile, and other formats get orientation 1 and no profile. */
 struct image_marks image_marks_of(struct bytes data);
 
 enum image_mode { IMAGE_MODE_DEFAULT, IMAGE_MODE_FIT, IMAGE_MODE_FILL };
@@ -51,24 +52,24 @@ struct image_plan {
     uint32_t width, height;
 };
 
-/* Returns false if the image stays unchanged, because it is no larger than requested and is not cropped. width and height are
- * those of the source, and are not 0. An image is never enlarged in both directions. */
+/* Plans the cropping and scaling of a source of width x height pixels, neither of which is 0. Returns false if the image stays
+ * unchanged, because it is no larger than requested and is not cropped. An image is never enlarged in both directions. */
 bool image_plan_make(const struct image_params *w, uint32_t width, uint32_t height, struct image_plan *out);
 
-/* Where a part of the image as it is shown lies in the stored pixels, of which there are width x height. */
+/* Converts a rectangle of the image as it is shown, after its Exif orientation is applied, to the width x height stored pixels. */
 struct image_rect image_rect_as_stored(struct image_rect shown, uint32_t orientation, uint32_t width, uint32_t height);
-/* Whether the stored rows are shown as columns. */
+/* Whether the Exif orientation turns the image by a quarter, so that its stored rows are shown as columns. */
 bool image_is_sideways(uint32_t orientation);
-/* image_plan_make() for a request that means the image as it is shown. width, height and the plan are of the stored pixels. */
+/* Like image_plan_make(), but w refers to the image as it is shown, while width, height and the plan refer to the stored pixels. */
 bool image_plan_as_stored(const struct image_params *w, uint32_t orientation, uint32_t width, uint32_t height,
                           struct image_plan *out);
 
 /* The largest file that a worker may write for that plan, in bytes. */
 uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *plan);
 
-/* How much memory to grant a worker for that request, in bytes, with its result; at most limit_bytes.  0: there is nothing to
- * scale. UINT64_MAX: over IMAGE_PIXELS_MAX, or certain to need more.  Unusual encodings need more than the estimate; the worker's
- * resource limit is what enforces the bound. */
+/* Returns how many bytes of memory a worker needs to scale the image in `data`, including its result, but at most limit_bytes.
+ * Returns 0 if there is nothing to scale, and UINT64_MAX if the image exceeds IMAGE_PIXELS_MAX or is certain to need more than the
+ * limit.  Unusual encodings need more than the estimate; the worker's resource limit is what enforces the bound. */
 uint64_t image_memory_estimate(struct bytes data, enum image_format as, const struct image_params *wanted, uint64_t limit_bytes);
 
 #endif

@@ -1,4 +1,4 @@
-/* Loads libgd, enters the sandbox, and decodes, scales and encodes one image. */
+/* The worker process that scales one image: it loads the library libgd, enters its sandbox, and decodes, scales and encodes. */
 #include "volume/read/image_worker.h"
 
 #include <dlfcn.h>
@@ -46,7 +46,7 @@ static void be_quiet(int, const char *, va_list)
 }
 
 /* ---- the image ---- */
-/* A PNG may declare one color transparent.  The library keeps that beside the pixels, and the calls that follow ignore it. */
+/* Makes the pixels transparent that have a PNG's declared transparent color.  libgd only notes that color, and later ignores it. */
 static void hide_key_colour(gdImagePtr im)
 {
     int key = im->transparent;
@@ -59,7 +59,7 @@ static void hide_key_colour(gdImagePtr im)
 static gdImagePtr decode(enum image_format f, struct bytes in)
 {
     int n = (int)in.n;
-    void *p = (void *)(uintptr_t)in.p; /* the library reads only */
+    void *p = (void *)(uintptr_t)in.p; /* libgd takes no const pointer, but only reads the data */
     gdImagePtr im = f == IMAGE_JPEG  ? gd.gdImageCreateFromJpegPtr(n, p)
                     : f == IMAGE_PNG ? gd.gdImageCreateFromPngPtr(n, p)
                     : f == IMAGE_GIF ? gd.gdImageCreateFromGifPtr(n, p)
@@ -70,8 +70,8 @@ static gdImagePtr decode(enum image_format f, struct bytes in)
     return im;
 }
 
-/* Each new pixel is the mean of the visible pixels that it covers. The library's filters (gdImageScale) are sharper, but shift
- * the image by up to half a pixel, and mix in the color of transparent pixels. */
+/* Crops and scales the image as planned. Each new pixel is the mean of the visible pixels that it covers. The library's filters
+ * (gdImageScale) are sharper, but shift the image by up to half a pixel, and mix in the color of transparent pixels. */
 static gdImagePtr transform(gdImagePtr im, const struct image_plan *p)
 {
     gdRect part = {(int)p->from.x, (int)p->from.y, (int)p->from.width, (int)p->from.height};
@@ -85,7 +85,7 @@ static gdImagePtr transform(gdImagePtr im, const struct image_plan *p)
     return to;
 }
 
-/* Rotates and mirrors the pixels as the Exif orientation says, so that the result needs none in any format. Takes over im. */
+/* Returns the image rotated and mirrored as its Exif orientation says, so that the result needs no Exif. Frees im on success. */
 static gdImagePtr turn_upright(gdImagePtr im, uint32_t orientation)
 {
     uint32_t width = (uint32_t)gdImageSX(im), height = (uint32_t)gdImageSY(im);
@@ -116,7 +116,7 @@ static bool has_alpha(gdImagePtr im)
     return false;
 }
 
-/* A GIF has 256 colors, of which one may be transparent. */
+/* Encodes a GIF, which has at most 256 colors. If the image has transparent pixels, one color is reserved for them. */
 static void *encode_gif(gdImagePtr im, int *n)
 {
     bool alpha = has_alpha(im);
@@ -163,7 +163,7 @@ static bool write_all(const char *p, size_t n)
     return true;
 }
 
-/* The library's JPEG begins with a segment that names its format. The source's color profile goes after that. */
+/* Writes a JPEG to standard output, and inserts the source's color profile after the first segment, which names the format. */
 static bool write_jpeg(const uint8_t *p, size_t n, struct bytes profile)
 {
     size_t first = n > 6 && p[3] == 0xe0 ? 4u + be16_get(p + 4) : 2;
@@ -171,7 +171,7 @@ static bool write_jpeg(const uint8_t *p, size_t n, struct bytes profile)
            write_all((const char *)p + first, n - first);
 }
 
-/* The library does not say why it has failed, but malloc() does. */
+/* Returns IMAGE_NO_MEMORY if errno shows that malloc() has failed, or else `otherwise`. libgd itself does not say why it failed. */
 static enum image_verdict failure(enum image_verdict otherwise)
 {
     return errno == ENOMEM ? IMAGE_NO_MEMORY : otherwise;
@@ -186,7 +186,7 @@ static enum image_verdict convert(enum image_format is, enum image_format as, co
     int n = 0;
     gdImagePtr im = transform(source, plan);
     if (im != NULL)
-        gd.gdImageDestroy(source); /* the estimate counts on the encoder reusing its memory */
+        gd.gdImageDestroy(source); /* free it now: the estimate of the worker's memory assumes that the encoder reuses it */
     struct image_marks marks = image_marks_of(in);
     if (im != NULL && marks.orientation != 1)
         im = turn_upright(im, marks.orientation);
@@ -197,7 +197,7 @@ static enum image_verdict convert(enum image_format is, enum image_format as, co
     return written ? IMAGE_DONE : IMAGE_FAILED;
 }
 
-/* Returns the exit status. */
+/* Scales the image `in` inside the sandbox, and writes the result to standard output. Returns the worker's exit status. */
 static int work_on(enum image_format as, const struct image_params *wanted, struct bytes in, uint64_t memory_bytes)
 {
     uint32_t width, height;

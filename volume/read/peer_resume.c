@@ -1,4 +1,5 @@
-/* Asks the in-sync peers in turn for a range of the stored data, and accepts only the version whose beginning has been sent. */
+/* Continues a response whose local record is damaged (peer_resume.h).  It asks the *peers*, the servers of the other current
+ * replicas, in turn for the remaining range, and accepts only the version whose beginning the client has got. */
 #include "volume/read/peer_resume.h"
 
 #include <inttypes.h>
@@ -21,10 +22,10 @@ struct peer_resume {
     void (*ready)(struct read_op *op);
     struct answer_share share;
     struct relay relay;
-    struct addr peers[SET_MEMBERS_MAX]; /* that have not failed; the last one is asked */
+    struct addr peers[SET_MEMBERS_MAX]; /* the peers that have not failed yet; the last of them is being asked */
     uint32_t peer_count;
     uint64_t pos, end;  /* the bytes that the current request has yet to supply */
-    struct bytes piece; /* of the relay, from `pos` on */
+    struct bytes piece; /* bytes that the peer has sent and the caller has not taken yet, from `pos` on */
     bool is_fetching, is_awaited;
 };
 
@@ -38,7 +39,8 @@ static void on_ready(struct relay *y)
     p->ready(p->op);
 }
 
-/* Both forms of a compressed file have entity tags that begin with the CRC of the stored data. */
+/* Whether the peer's response has the requested range of the same version.  Only the start of the ETag is compared, which is the
+ * CRC of the stored data, because a compressed file's tag may have a suffix. */
 static bool is_wanted(const struct peer_resume *p, const struct http_head *head)
 {
     char text[READ_ETAG_MAX];
@@ -60,7 +62,7 @@ static void on_head(struct relay *y, const struct http_head *head)
         relay_reject(y);
 }
 
-/* The next relay_take() returns the failure. */
+/* Wakes the waiting response after the peer has failed.  Its next call of relay_take() then gets the error. */
 static void on_failed(struct relay *y, int)
 {
     on_ready(y);
@@ -73,8 +75,8 @@ static void stop_fetch(struct peer_resume *p)
     p->is_fetching = false;
 }
 
-/* The client has been admitted already, and its token may have expired since, so this request is the server's own.  A stale
- * peer will do, because the ETag shows that it has the same version. */
+/* Requests the bytes from `off` to `end` from the current peer.  The request is the server's own, because the client's access token
+ * may have expired since it was checked.  A stale peer will do, because the ETag shows that it has the same version. */
 static int start_fetch(struct peer_resume *p, uint64_t off, uint64_t end)
 {
     const struct needle_read *nr = &p->op->nr;
@@ -96,7 +98,7 @@ static int start_fetch(struct peer_resume *p, uint64_t off, uint64_t end)
     return rc;
 }
 
-/* 0: p->piece begins at `off`.  Any other result but DFS_EAGAIN is a failure of the peer. */
+/* Gets the bytes at `off` from the current peer into p->piece.  Returns 0, DFS_EAGAIN, or an error if that peer has failed. */
 static int ask_peer(struct peer_resume *p, uint64_t off, uint64_t end)
 {
     if (p->is_fetching && (off != p->pos || end != p->end))

@@ -1,5 +1,5 @@
-/* Responds with those ranges of a list that this server can serve by itself.  It neither proxies, nor waits for anything but its
- * disks: the client's single read of another range does that. */
+/* Responds to a request for a list of ranges (net/range_list.h), with those that this server can serve by itself.  It neither
+ * proxies, nor waits for anything but its disks, because the client asks again singly for each range that it did not get. */
 #include "volume/read/range_list_read.h"
 
 #include <inttypes.h>
@@ -25,13 +25,14 @@ struct list_op {
     char body[];
 };
 
-/* A token covers one needle, so it admits no list. */
+/* No lists are offered where clients get access by tokens, because a token covers only one record. */
 bool range_list_is_offered(const struct needle_read *read)
 {
     return (keyring_enforced() || !tokens_needed(TOKEN_READ)) && listed_reads_suit(read);
 }
 
-/* Counts a range that has ended, and returns whether it is served.  No byte of any other may reach the client. */
+/* Counts a finished range in the metrics, and returns whether it is served.  If not, it is zeroed, so that no byte of it is
+ * sent. */
 static bool settle(struct list_op *op, struct listed_read *range)
 {
     struct needle_read *read = &range->read;
@@ -126,7 +127,7 @@ void range_list_request(struct http_req *r)
         vs_reply_error(r, 503, "out of memory");
         return;
     }
-    if (!in_flight_try(&s->downloads, op->bytes)) { /* the single reads wait in its queue, so this is no failure */
+    if (!in_flight_try(&s->downloads, op->bytes)) { /* decline all: the client's single reads can wait for the download limit */
         server_metrics_event(&s->metrics, EVENT_DOWNLOAD_LIMIT);
         metric_add(&s->metrics.listed_ranges_declined, list.count);
         free(op);

@@ -1,12 +1,13 @@
-/* Serves range lists (net/range_list.h).  The request's loop. */
+/* Serves *range lists*: requests for several ranges of the records in a gateway's journals (net/range_list.h).  Call these
+ * functions on the request's event loop. */
 #ifndef DFS_VOLUME_READ_RANGE_LIST_READ_H
 #define DFS_VOLUME_READ_RANGE_LIST_READ_H
 
 #include "volume/engine/needle_io.h"
 
-/* Whether the response to this finished read of an unverified range may offer lists. */
+/* Whether the response to `read`, a finished read of one unverified range, may tell the client that it can send range lists. */
 bool range_list_is_offered(const struct needle_read *read);
-/* The caller has admitted the request for all needles of journals. */
+/* Responds to a range list.  The caller has checked that the request may read all records of journals. */
 void range_list_request(struct http_req *r);
 
 #endif

@@ -1,7 +1,8 @@
-/* Decides what becomes of a read whose record has intact data, but a header or metadata that may have changed.
+/* Decides what becomes of a read of a *doubted* record: its data is intact, but the sum over its header and metadata is wrong.
  *
- * A peer that has no such doubt responds instead.  Without one the local record is served, because its padding may be another
- * writer's junk.  But other bytes are never risked, and neither is a 404 while a peer that could tell has not responded. */
+ * A peer (another replica) that has no such doubt responds instead.  Without one the local record is served, because other software
+ * may have left junk in place of the sum.  But the read fails if the doubt affects the bytes that the client gets (is_misleading),
+ * or if the response would be 404 while a peer that could tell has not responded. */
 #include "needle/err.h"
 #include "volume/read/read_op.h"
 
@@ -16,7 +17,7 @@ enum doubt_verdict read_doubted(const struct read_op *op, int rc)
 {
     if (rc != 0 && rc != DFS_ECOOKIE && rc != DFS_ENOTFOUND)
         return DOUBT_ACCEPT;
-    if (op->peers_concur) /* a peer has no file with that cookie either */
+    if (op->peers_concur) /* all peers have responded, and none has a better record, so a 404 stands */
         return rc == 0 && op->nr.is_misleading ? DOUBT_CORRUPT : DOUBT_ACCEPT;
     if (!has_peers(op))
         return op->nr.is_misleading ? DOUBT_CORRUPT : DOUBT_ACCEPT;

@@ -90,9 +90,9 @@ static void let_settle(struct read_eligibility *x)
     sets_await_settled(x->sets, &x->wait);
 }
 
-/* Whether the read should wait for the replica's role, verification or lease. It waits only once, and only if no other server can
- * help. Even a set with one member waits, because its files may have been restored from a backup, which only the leader can
- * detect. */
+/* Whether the read should wait for this replica to learn its role, be compared with its peers, or get a lease. It waits only once,
+ * and only if no other server can help. Even a set with one member waits, because its files may have been restored from a backup,
+ * which only the leader can detect. */
 static bool should_settle(const struct read_eligibility *x, const struct set_view *v)
 {
     bool is_on_its_own = v->role == SET_IN_SYNC && (v->count == 0 || (x->relayed && !v->checked));

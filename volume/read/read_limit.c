@@ -1,4 +1,4 @@
-/* Enforces -concurrentDownloadLimitMB, just before a response begins.
+/* Enforces -concurrentDownloadLimitMB, the limit on the bytes of all running downloads, just before a response begins.
  *
  * A download that fits is counted until its struct read_op is released. One that does not fit is offered to another replica
  * (proxy.c), unless -readMode is local. If none serves it, the request waits in the queue of in_flight.h, and holds no other
@@ -15,7 +15,7 @@ struct read_waiter {
     struct in_flight_waiter waiter;
     struct http_req *r;
     uint64_t bytes;
-    bool in; /* the wait is over, and `bytes` are counted */
+    bool in; /* the wait is over, and `bytes` count toward the limit */
 };
 
 static void on_close(struct http_req *r)

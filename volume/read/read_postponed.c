@@ -1,12 +1,13 @@
-/* Lets a read wait while no replica is known to be current, for example during an election.
+/* Lets a read wait while no replica is known to be current, for example while the masters elect a leader.
  *
  * A waiting read holds only its request.  Each loop keeps a list of these reads, and starts them all over every PAUSE_MS, so each
- * repeats the whole decision (read_eligibility.h).  After WAIT_MS, the caller responds with read_reject_stale() instead. */
+ * decides again which replica may serve it (read_eligibility.h).  After WAIT_MS, the caller responds with read_reject_stale()
+ * instead. */
 #include "net/sys/clock.h"
 #include "volume/read/handlers_read.h"
 #include "volume/read/read_op.h"
 
-#define WAIT_MS  10000u /* from the arrival of the request; enough for an election */
+#define WAIT_MS  10000u /* the longest wait, from the arrival of the request; enough for an election */
 #define PAUSE_MS 500u
 
 struct postponed_read {

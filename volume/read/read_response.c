@@ -55,7 +55,7 @@ static const struct {
     [SAID_EXPIRES] = {"Expires", "response-expires"},
 };
 
-/* Returns the value that the query or else the stored pairs give a header, or an empty one. */
+/* Returns the value of a header from the query, or else from the stored pairs. It is empty if neither has one. */
 static struct bytes say(const struct read_op *op, json_t *pairs, enum said what)
 {
     struct bytes v = read_override(op, said[what].param);
@@ -201,7 +201,7 @@ enum read_form read_form(const struct read_op *op)
 {
     bool flagged = (op->nr.needle.flags & NEEDLE_COMPRESSED) != 0;
     bool seen = op->nr.in_memory && !op->nr.meta_only;
-    /* In volumes written by other software, the flag may be wrong. */
+    /* Send the bytes as stored unless they really are gzip: in volumes written by other software, the flag may be wrong. */
     if (!flagged || (seen && !gzip_looks_like(op->nr.data)) || is_asked_as_gzip_file(op))
         return READ_AS_STORED;
     return read_takes_gzip(op) ? READ_GZIP : READ_INFLATED;
@@ -217,7 +217,7 @@ bool read_settled(struct read_op *op, bool gzip)
         return false;
     http_reply_begin(r, v == READ_NOT_MODIFIED ? 304 : 412);
     add_validators(op, gzip);
-    if (v == READ_NOT_MODIFIED) { /* a cache uses these to refresh its entry (RFC 9110, 15.4.5) */
+    if (v == READ_NOT_MODIFIED) { /* add the caching headers, with which a cache refreshes its entry (RFC 9110, 15.4.5) */
         json_t *pairs = load_pairs(op);
         add_caching(op, pairs, limits_of(op));
         json_decref(pairs);
@@ -325,8 +325,8 @@ void read_response(struct read_op *op, uint64_t length, bool gzip_encoding)
 
 /* ---- verify=false ---- */
 
-/* Responds with a range that was read with verify=false. Neither the checksum nor the metadata was read, so the response has no
- * validators and no stored headers. */
+/* Responds with a range that was read with the query parameter verify=false. Neither the checksum nor the metadata was read, so the
+ * response has no ETag, no Last-Modified and no stored headers. */
 void read_unverified_response(struct read_op *op)
 {
     struct http_req *r = op->r;

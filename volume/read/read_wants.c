@@ -79,7 +79,7 @@ void read_wants_scan(const struct http_head *h, struct read_wants *w)
     w->gzip = http_accept_gzip(&accept);
     if (h->method == HTTP_HEAD) /* Range applies only to GET */
         w->range = BYTES_NONE;
-    if (w->range.p == NULL) /* without it, If-Range says nothing (RFC 9110, 13.1.5) */
+    if (w->range.p == NULL) /* If-Range is ignored without a Range header (RFC 9110, 13.1.5) */
         w->if_range = BYTES_NONE;
 }
 
@@ -98,7 +98,7 @@ struct needle_range read_single_range(const struct read_wants *w)
     return (struct needle_range){ranges[0].first, (uint32_t)ranges[0].count};
 }
 
-/* Whether a list of entity tags, whose first line is `first`, contains this tag. */
+/* Whether the request's header `field` lists `etag`. `first` is the value of its first line; further lines are searched too. */
 static bool is_named(const struct read_op *op, struct bytes first, const char *field, struct bytes etag, bool weak_ok)
 {
     const struct http_head *h = &op->r->head;
@@ -132,7 +132,7 @@ bool read_takes_gzip(const struct read_op *op)
     struct bytes named = read_override(op, "response-content-encoding");
     if (named.n > 0)
         return bytes_ieq(named, BYTES_LIT("gzip"));
-    /* Several ranges are sent as a multipart body, which is not encoded. */
+    /* A request for several ranges gets the uncompressed form, because its multipart body cannot have a Content-Encoding. */
     bool several = op->wants.range.n > 0 && memchr(op->wants.range.p, ',', op->wants.range.n) != NULL;
     return op->wants.gzip && !several && !insists_on_plain(op);
 }
@@ -166,7 +166,7 @@ enum read_verdict read_conditions(const struct read_op *op, bool *gzip)
     if (w->if_none_match.p != NULL) {
         if (is_named(op, w->if_none_match, "if-none-match", read_etag(op, *gzip, text), true))
             return READ_NOT_MODIFIED;
-        /* A client that has the other form has the content too, and the response names that form. */
+        /* A client that has the other form (gzip or plain) has the content too, so it gets 304 with the tag of that form. */
         bool other = (op->nr.needle.flags & NEEDLE_COMPRESSED) != 0 &&
                      is_named(op, w->if_none_match, "if-none-match", read_etag(op, !*gzip, text), true);
         *gzip ^= other;

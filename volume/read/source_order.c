@@ -1,4 +1,4 @@
-/* Shuffles the locations of a volume, and sorts them by site. */
+/* Orders the servers that have a volume, for a read that this server proxies: shuffles them, and then sorts them by nearness. */
 #include "volume/read/source_order.h"
 
 #include <string.h>

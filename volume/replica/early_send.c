@@ -32,14 +32,14 @@ struct early_call {
 
 struct early_send {
     struct vs_loop *l;
-    struct stage *stage; /* pinned, because a read of its file may outlast the upload */
+    struct stage *stage; /* kept alive with stage_pin(), because a read of its file may outlast the upload */
     uint32_t stage_resets; /* stage_resets() at the start; a change means that the stage has dropped its bytes */
     bool from_file;
     uint64_t bytes, stamp_ns; /* the upload's full length, and the write's timestamp, which is 0 after a cancel */
     struct stamp_hold hold;
 
     uint32_t bytes_per_ms; /* the minimum rate at which the client must send */
-    uint64_t credited_bytes, due_ms; /* the cancel comes at due_ms, which the credited bytes have postponed */
+    uint64_t credited_bytes, due_ms; /* the bytes that have postponed the cancel so far, and when the cancel is due */
     struct loop_timer timer;
 
     bool freed; /* early_send_free() was called; the last read of the staging file frees this struct */
@@ -126,7 +126,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 
     c->call = NULL;
     if (c->ops != NULL)
-        c->ops->on_done(c->arg, call, rc, status); /* may free c */
+        c->ops->on_done(c->arg, call, rc, status); /* may free c, so it comes last */
 }
 
 static void on_progress(void *arg, uint32_t spent_ms)

@@ -17,7 +17,7 @@
 #include "volume/replica/replica_call.h"
 #include "volume/sets/sets_read.h"
 
-#define REPORT_MS 1250u /* between the interim responses of a head that waits only for its recipients */
+#define REPORT_MS 1250u /* the time between the interim (1xx) responses of a head that waits only for its recipients */
 
 static_assert(REPORT_MS > PEER_QUIET_MS + PEER_PING_MS, "the primary must get to ping the recipients");
 static_assert(2 * REPORT_MS <= REPLICA_DEADLINE_MS, "the primary must not give the head up");
@@ -95,8 +95,8 @@ struct fan_out_list fan_out_recipients(const struct fan_out_plan *plan, const st
     return list;
 }
 
-/* A recipient's confirmation is as good as a direct one.  The head compared the recipient's size and checksum with its own, and the
- * primary's successful call compared the head's with the primary's. */
+/* Applies a head's result for one recipient.  A confirmation through the head is as good as a direct one, because the head compared
+ * the recipient's size and checksum with its own, and the primary compared the head's with its own. */
 bool fan_out_take_result(const struct replica_call *head, uint32_t position, struct replica_call *call)
 {
     bool has_results = head->rc == 0 && position < strlen(head->fanned_out);

@@ -1,4 +1,5 @@
-/* Encodes and decodes the table of a group of puts, and their results. */
+/* Encodes and decodes a *group*, a request with several small puts (writes of a file), and its response.  group_format.h has the
+ * layout: the body is a table with an entry for each put, followed by their data. */
 #include "volume/replica/group_format.h"
 
 #include <sodium.h>
@@ -66,7 +67,7 @@ void group_table_digest(struct bytes table, char out[GROUP_DIGEST_TEXT])
     sodium_bin2hex(out, GROUP_DIGEST_TEXT, digest, sizeof digest);
 }
 
-/* A field without its flag would not be stored. */
+/* Whether a decoded put is within the limits, and has the flag for each of its fields.  A field without its flag would be lost. */
 static bool is_valid(const struct group_put *put)
 {
     const struct needle *meta = &put->meta;

@@ -1,8 +1,9 @@
-/* The request that carries a group of puts to a peer, and its response (put_group.h).  Pure; any thread.
+/* The format of a *group*, one request with several small puts (writes of a file) for another replica, and of its response
+ * (put_group.h).  The *pairs* of a put are its custom headers, as JSON.  The functions keep no state; any thread.
  *
  * The request is a replicated write to the first put's id, without a timestamp.  Its body is a table, followed by the data of the
- * puts in the same order.  The query has a digest of the table, so the proof of the cluster key covers every id and all metadata.
- * The response's body has one result for each put.  Numbers are big-endian.
+ * puts in the same order.  The query has a digest of the table, so the signature of the query covers every id and all metadata. The
+ * response's body has one result for each put.  Numbers are big-endian.
  *
  *     THE TABLE: 1 byte with the number of puts, then for each     A RESULT
  *     0   8  key                                                   0   2  the HTTP status that a single request would get
@@ -14,7 +15,7 @@
  *     32  1  length of the name                                    20  1  length of the error text
  *     33  1  length of the media type                              21     reason, error text
  *     34  2  TTL
- *     36  1  flags of the needle
+ *     36  1  flags of the record
  *     37  1  1 if the modification time was given
  *     38     name, media type, pairs */
 #ifndef DFS_VOLUME_REPLICA_GROUP_FORMAT_H
@@ -22,19 +23,19 @@
 
 #include "needle/needle.h"
 
-#define GROUP_PARAMETER     "group" /* its value is the digest */
-#define GROUP_DIGEST_TEXT   33u     /* with the closing zero */
+#define GROUP_PARAMETER     "group" /* the query parameter that marks a group; its value is the digest of the table */
+#define GROUP_DIGEST_TEXT   33u     /* the length of the digest in hexadecimal, with the terminating NUL */
 #define GROUP_PUTS_MAX      64u
-#define GROUP_PUT_BYTES_MAX (16u << 10) /* the data of one put */
-#define GROUP_BYTES_MAX     (60u << 10) /* the body, so that the request fits into the replication stream */
+#define GROUP_PUT_BYTES_MAX (16u << 10) /* the limit on the data of one put */
+#define GROUP_BYTES_MAX     (60u << 10) /* the limit on the body, so that it fits on a shared connection (net/mux.h) */
 #define GROUP_RESULT_MAX    (21u + 2 * UINT8_MAX)
 
 struct group_put {
     uint64_t key, stamp_ns;
     uint32_t cookie;
     bool explicit_ts;
-    struct needle meta; /* flags, name, mime, pairs, ttl, last_modified_s */
-    struct bytes data;  /* the table needs only its length */
+    struct needle meta; /* only flags, name, mime, pairs, ttl and last_modified_s are used */
+    struct bytes data;  /* group_table_encode() uses only its length */
 };
 
 struct group_result {
@@ -45,17 +46,19 @@ struct group_result {
     struct bytes reason, text;
 };
 
-/* The length of the table's entry for a put with that metadata. */
+/* Returns the length of the table's entry for a put with that metadata. */
 size_t group_entry_bytes(const struct needle *meta);
 /* Writes the table, and returns its length. */
 size_t group_table_encode(const struct group_put *puts, uint32_t count, char *out);
 void group_table_digest(struct bytes table, char out[GROUP_DIGEST_TEXT]);
-/* Decodes a whole body, into which the results point.  Returns the number of puts, or 0 if it is malformed. */
+/* Decodes a request's whole body into `puts` and *table, which point into it.  Returns the number of puts, or 0 if it is
+ * malformed. */
 uint32_t group_decode(struct bytes body, struct group_put puts[GROUP_PUTS_MAX], struct bytes *table);
 
-/* Writes at most GROUP_RESULT_MAX bytes, and returns their end.  Long texts are cut. */
+/* Encodes one result in at most GROUP_RESULT_MAX bytes, and returns their end.  Long texts are truncated. */
 char *group_result_encode(const struct group_result *r, char *out);
-/* Decodes a whole body, into which the results point.  Returns false unless it has exactly `count` valid ones. */
+/* Decodes a response's whole body into `results`, which point into it.  Returns false unless it has exactly `count` valid
+ * results. */
 bool group_results_decode(struct bytes body, struct group_result *results, uint32_t count);
 
 #endif

@@ -8,8 +8,8 @@
 #include "needle/bytes.h"
 
 struct number_scan {
-    const char *key; /* with its quotes and the colon: "\"size\":" */
-    uint64_t wanted; /* in: a value to look for */
+    const char *key; /* in: the key with its quotes and the colon, such as "\"size\":" */
+    uint64_t wanted; /* in: a value of the key to look for; has_wanted is set if it occurs */
     uint64_t first;  /* out: the key's first value, 0 when there is none */
     bool has_first, has_wanted;
 

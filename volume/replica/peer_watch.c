@@ -18,7 +18,7 @@
 
 #define TICK_MS 50u
 #define PINGS_MAX 16u
-#define KEEP_MS   5000u /* how long a connection awaits the next ping, which then costs a busy peer no TLS handshake */
+#define KEEP_MS   5000u /* how long a connection stays open for the next ping, to spare a busy peer a TLS handshake */
 
 struct ping {
     struct peer_watch *watch;
@@ -78,14 +78,14 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes, const Prot
     if (w == NULL)
         return;
     uint64_t now_ms = loop_now_ms(w->loop);
-    /* A deadline that is noticed late means that this process stalled, not the peer. */
+    /* A timeout that is noticed much too late does not count, because then this process has stalled, not the peer. */
     bool is_lost = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS + cpu_shortage_grace_ms();
     bool is_silent = is_lost && !p->has_other_response && is_waited_for(p);
 
     LIST_FOREACH(c, &w->calls, link) {
         if (c->peer != p->peer)
             continue;
-        if (!is_lost || is_silent) /* after a lost ping that proves nothing, the next ping follows at once */
+        if (!is_lost || is_silent) /* restart the wait, unless a lost ping proves nothing and must be repeated */
             c->heard_ms = now_ms;
         c->is_silent = is_silent && progress_ms(c) < p->sent_ms;
         if (c->carrier == NULL && (c->is_silent || c->is_needless(c)))
@@ -125,8 +125,8 @@ static void ping(struct peer_watch *w, const struct peer *peer)
     if (p->peer != peer)
         ping_end(p);
     if (p->channel == NULL && grpc_channel_new(w->loop, &peer->at.addr, &no_ops, NULL, &p->channel) != 0)
-        return; /* the call has its own deadline */
-    sets_report_no_response(w->sets, peer); /* reported in any case, as the ping does not test the port for writes */
+        return; /* without a ping, the call still ends at its own timeout */
+    sets_report_no_response(w->sets, peer); /* even if the ping succeeds, because it does not test the HTTP port */
     p->watch = w;
     p->peer = peer;
     p->is_answered = p->has_other_response = false;

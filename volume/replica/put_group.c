@@ -23,11 +23,11 @@ struct put_group {
     STAILQ_ENTRY(put_group) link; /* in the list of open groups, until the group is sent */
     bool fresh;                   /* the request must use a new connection */
     uint32_t count;
-    size_t bytes; /* of the request's body */
+    size_t bytes; /* the length of the request's body */
     struct replica_call *calls[GROUP_PUTS_MAX];
     struct watched_call watched;
     char *body;
-    char *results; /* NULL unless the response has any */
+    char *results; /* the response's body; NULL unless the response has a result for each put */
     size_t result_bytes;
 };
 
@@ -81,7 +81,7 @@ static void free_group(struct put_group *g)
 }
 
 /* Ends each call of the group with its own result, or with the failure of the whole request.  Only a result confirms a put, so a
- * successful response without results leaves all the puts in doubt. */
+ * successful response without results leaves it unknown whether the puts were stored. */
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct put_group *g = arg;
@@ -105,8 +105,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 
 /* ---- the request ---- */
 
-/* Whether the group's peer has left the set and is not needed.  The first put tells, because all have one peer and one
- * generation. */
+/* Whether the puts can do without the peer, which has left the replica set.  The first put decides, as all go to the same set. */
 static bool is_needless(struct watched_call *c)
 {
     return replica_call_is_needless(CONTAINER_OF(c, struct put_group, watched)->calls[0]);
@@ -139,8 +138,8 @@ static void encode(struct put_group *g, char digest[GROUP_DIGEST_TEXT])
     CHECK(end == g->body + g->bytes);
 }
 
-/* Sends a group.  The request has no Content-Type, so a server that knows no groups looks for a form, finds none, and stores
- * nothing. */
+/* Sends a group.  The request has no Content-Type, so a server that knows no groups looks for a multipart form, finds none, and
+ * stores nothing. */
 static int start_request(struct put_group *g)
 {
     static const struct http_call_ops ops = {on_head, on_body, on_done};
@@ -200,9 +199,9 @@ static size_t bytes_in_group(const struct replica_call *call)
     return group_entry_bytes(call->body->meta) + call->body->data_bytes;
 }
 
-/* Whether a group can carry the call: it must be a small put to a replica set whose writes carry a generation.  Only a server of
- * the cluster may send a group, so this server must also have a cluster key: one that it sends in a header (key_line), or one from
- * the key file. */
+/* Whether a group can carry the call: it must be a small put whose request names a *generation*, the version number of its replica
+ * set.  Only a server of the cluster may send a group, so this server must also have the cluster's shared key: either one that it
+ * sends in a header (key_line), or one from the key file. */
 static bool may_join(const struct replica_call *call)
 {
     const struct replicated_write *w = call->owner;

@@ -12,8 +12,9 @@ struct put_groups;
 struct replica_call;
 struct vs_loop;
 
-int put_groups_new(struct vs_loop *l, struct put_groups **out); /* DFS_ENOMEM */
-/* Call these two after the loop has ended; NULL is allowed. Call put_groups_stop() before the loop's HTTP client is stopped. */
+int put_groups_new(struct vs_loop *l, struct put_groups **out); /* creates the state of one loop; 0 or DFS_ENOMEM */
+/* put_groups_stop() sends the groups that are still open, and must precede stopping the loop's HTTP client. Call both functions
+ * after the loop has ended; NULL is allowed. */
 void put_groups_stop(struct put_groups *groups);
 void put_groups_free(struct put_groups *groups);
 

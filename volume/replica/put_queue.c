@@ -1,12 +1,14 @@
-/* Delays the small puts to a busy volume for a moment, so that they start together and share a request and a flush.
+/* Delays the small puts (writes of a file) to a busy volume for a moment, so that they start together and share a request and a
+ * flush.
  *
  * Each HTTP loop has a fixed table of queues, indexed by volume id.  A put whose slot is in use for another volume starts at once.
  * Any other put joins the queue, and look() decides at the end of the loop's step whether the waiting puts start.  They wait while
  * BUSY_PUTS others are under way, the peers are near and puts arrive quickly, but at most WAIT_MS after the last start.
  *
- * Puts can start together only on one loop.  A loop with near peers therefore names itself in data_path.gathering, and the other
- * loops send it their puts for that volume.  Such a put returns to its home loop for the response.  data_path.gathering is only a
- * hint: a put is correct on any loop.  Each queue is used only by the thread of its loop. */
+ * Puts can start together only on one loop.  A loop with near peers therefore names itself in the server's table
+ * data_path.gathering, and the other loops send it their puts for that volume.  Such a put returns to its home loop for the
+ * response.  data_path.gathering is only a hint: a put is correct on any loop.  Each queue is used only by the thread of its
+ * loop. */
 #include "volume/replica/put_queue.h"
 
 #include <event2/event.h>
@@ -39,7 +41,7 @@ struct put_queue {
     uint32_t running; /* the number of puts that started in the current era and have not ended */
     uint64_t era;     /* increases when the queue stops waiting for the running puts, so that those no longer count */
     uint64_t started_ms, near_until_ms;
-    uint64_t drained_ns; /* when the bucket will be empty */
+    uint64_t drained_ns; /* when the leaky bucket of arrivals will be empty */
     STAILQ_HEAD(, queued_put) waiting;
     struct event look_event; /* runs look() after the loop has handled the events that are ready */
     struct loop_timer timer;
@@ -182,7 +184,7 @@ static void on_arrival(struct loop_msg *msg)
 {
     struct replicated_write *w = write_of(CONTAINER_OF(msg, struct queued_put, msg));
 
-    w->arrived_ms = min_u64(w->arrived_ms, loop_now_ms(w->l->loop)); /* each loop reads the clock once in a step */
+    w->arrived_ms = min_u64(w->arrived_ms, loop_now_ms(w->l->loop)); /* this loop's cached time may be behind the home loop's */
     join(w);
 }
 

@@ -27,14 +27,14 @@ struct queued_put {
 
     /* private */
     struct put_queue *queue; /* the queue that counts the put, or NULL */
-    uint64_t era;            /* the queue's era when the put started; the queue waits only for puts of its current era */
+    uint64_t era;            /* the value of the queue's counter `era` at the put's start; only puts with the current value are waited for */
     STAILQ_ENTRY(queued_put) link;
     struct loop_msg msg;
     void (*go_on)(struct replicated_write *w);
     struct disk_wait watch;
 };
 
-int put_queues_new(struct vs_loop *l, struct put_queues **out); /* DFS_ENOMEM */
+int put_queues_new(struct vs_loop *l, struct put_queues **out); /* creates the queues of one loop; 0 or DFS_ENOMEM */
 /* Call these two after all loops have ended; NULL is allowed. put_queues_stop() starts the waiting puts, and later puts do not
  * wait. */
 void put_queues_stop(struct put_queues *queues);

@@ -26,7 +26,8 @@ uint32_t put_rule_duplicates(const struct set_view *set, const char *self_url)
 
 enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, uint32_t unreachable)
 {
-    uint32_t required = min_replicas_required(set->min_replicas, wanted), members = 1, in_sync = 1; /* the local replica */
+    /* Both counts start with the local replica. */
+    uint32_t required = min_replicas_required(set->min_replicas, wanted), members = 1, in_sync = 1;
 
     if (INJECTED(BUG_TOO_FEW_REPLICAS))
         required = 1;

@@ -26,8 +26,9 @@ uint32_t rejecter_find(const struct replicated_write *w, bool space_decides)
     return NO_MEMBER;
 }
 
-/* Remembers that `member` rejected the write, unless the write is a delete by a gateway (before.meta_only). Such a delete should go
- * to all members: it is never rolled back, so it frees space on the others even if one rejects it. */
+/* Remembers that `member` rejected the write, unless it is a delete that is never rolled back (before.meta_only), as those of the
+ * S3, disk and file gateways are. Such a delete should go to all members, because it frees space on the others even if one rejects
+ * it. */
 void rejecter_note(const struct replicated_write *w, uint32_t member)
 {
     if (member != NO_MEMBER && w->generation != 0 && w->replica_count > 0 && !w->before.meta_only)

@@ -1,8 +1,9 @@
-/* Remembers the member that rejected a volume's last put, or its last delete, so that it gets the next one before the others.
- * Otherwise they would store and roll back every retry of a client.  Each rollback that restores a file is a new version that this
- * member lacks, so the replicas would never match, and unused shards would stay.
+/* Remembers the *member* (replica) that rejected a volume's last put or last delete, so that it gets the next such write first.
+ * Otherwise the other members would store and roll back every retry of a client.  Each rollback that restores a file is a new
+ * version that the rejecting member lacks, so the replicas would never match, and unused erasure-coding shards would stay.
  *
- * A member is named as in replicated_write.first.  Each loop has its own table.  Internal.  Loop thread. */
+ * A member is an index into w->replicas, or w->replica_count for the local replica.  A *round* is one attempt at a write.  Each
+ * event loop has its own table, which only its thread uses.  Internal to volume/replica. */
 #ifndef DFS_VOLUME_REPLICA_REJECTERS_H
 #define DFS_VOLUME_REPLICA_REJECTERS_H
 
@@ -10,12 +11,12 @@
 
 #define NO_MEMBER UINT32_MAX
 
-/* Returns a member whose response makes the write fail, or NO_MEMBER.  The in-sync members come first.
- * space_decides: the members that have no space cannot be left out. */
+/* Returns a member whose rejection makes the write fail, or NO_MEMBER, and prefers those that are in sync.  A member without space
+ * counts only with space_decides, which means that the write cannot do without such members. */
 uint32_t rejecter_find(const struct replicated_write *w, bool space_decides);
-/* Remembers that member after a round.  NO_MEMBER changes nothing. */
+/* Remembers that `member` has rejected the write's last round.  NO_MEMBER changes nothing. */
 void rejecter_note(const struct replicated_write *w, uint32_t member);
-/* Clears the entry, because its member has not rejected this write. */
+/* Forgets the member that is remembered for writes like w, after it has not rejected w. */
 void rejecter_forget(const struct replicated_write *w);
 
 /* Returns the member that must get the write's next round before the others, or NO_MEMBER. */

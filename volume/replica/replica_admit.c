@@ -31,7 +31,8 @@ bool replica_is_alone(struct data_path *s, uint32_t volume_id)
 
 /* Compares the write's generation with that of the local set. Returns 0 to accept the write, DFS_EVERSION to reject it, or
  * DFS_EAGAIN if this server is behind. The storage engine checks the generation again when it writes. This earlier check avoids
- * receiving the body, and also covers sets that have become unmanaged, whose writes must name no generation. */
+ * receiving the body, and also covers sets that now have a single replica or one on SeaweedFS (SET_UNMANAGED), whose writes must
+ * name no generation. */
 static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
 {
     struct set_view set;
@@ -83,7 +84,7 @@ int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params 
 {
     http_req_allow_mux(r);
     /* Ignore the timestamp of a sender that lacks the key shared by the cluster's servers. Such a sender could set the clock of all
-     * volumes ahead, or backdate a delete so that the file is not kept in the trash. */
+     * volumes ahead, or backdate a delete so that the file is not kept in the trash for undo. */
     if (t->generation == 0 && !t->relayed && t->undo.count == 0 && gate_admits_keyless() && gate_lacks_key(r))
         t->stamp_ns = 0;
     if (!stamp_is_credible(t->stamp_ns)) {

@@ -111,7 +111,7 @@ static const char *escape(struct bytes in, char out[ESCAPED_MAX])
 {
     char *w = out;
     for (size_t i = 0; i < in.n && in.n <= NEEDLE_NAME_MAX; i++) {
-        char c = in.p[i] != '\0' ? in.p[i] : '_'; /* no text received over HTTP contains a NUL */
+        char c = in.p[i] != '\0' ? in.p[i] : '_'; /* replace a NUL, which no name received over HTTP contains */
         if (ascii_is_alnum(c) || c == '.')
             *w++ = c;
         else

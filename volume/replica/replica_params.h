@@ -17,20 +17,20 @@ struct fan_out_list {
 };
 
 struct replica_params {
-    enum durability durability; /* what the primary promises: its own mode or a stronger one */
+    enum durability durability; /* when the write may be acknowledged: the primary's own mode or a stronger one */
     uint64_t stamp_ns;          /* the timestamp of the version; 0 if the sender is SeaweedFS */
-    uint64_t further_keys;      /* formatted only: more keys that a delete removes (net/delete_run.h) */
+    uint64_t further_keys;      /* sent, but not parsed here: more keys that a delete removes (net/delete_run.h) */
     uint32_t generation;        /* the version number of the replica set that the sender used; 0 = none */
-    uint32_t recipient;         /* parsed only: replica_recipient() of the server that it is meant for; 0 = any */
+    uint32_t recipient;         /* set only by parsing: replica_recipient() of the server that the write is meant for; 0 = any */
     uint64_t waited_ms;         /* how long the client waited before the write was forwarded; 0 if it cannot time out unnoticed */
     bool explicit_ts;           /* the modification time was given explicitly */
     bool relayed;               /* the sender is not an in-sync member, so the receiver replicates the write */
     bool with_chunks;           /* a forwarded delete of a chunked file also deletes the chunks that it lists */
     bool any_cookie;            /* a delete from a trusted batch, which need not match the file id's cookie */
-    bool for_client;            /* formatted only: a forwarded delete that a client has asked for (GATE_FOR_CLIENT) */
+    bool for_client;            /* sent, but not parsed here: a forwarded delete comes from a client without the cluster's key */
     struct needle_undo undo;
-    struct fan_out_list fan_out;  /* empty in a rollback */
-    struct reserve_claim reserve; /* the write's claim on the disk's reserved space; a client may send it too */
+    struct fan_out_list fan_out;  /* the members to pass the write on to; empty in a write that rolls back another */
+    struct reserve_claim reserve; /* the write's right to use the space that a full disk keeps in reserve; clients may send it */
 };
 
 /* Formats the request's target, such as "/3,01637037d6?type=replicate&ts_ns=...", and returns its length. meta is NULL for a

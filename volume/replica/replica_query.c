@@ -6,7 +6,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 
-/* A /status response with X-Dfs-Reason is the minimal one for probes, which lists no volumes. */
+/* Notes whether the list of volumes was withheld: a /status response with X-Dfs-Reason is the minimal one for health probes. */
 static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct replica_query *q = arg;

@@ -4,9 +4,9 @@
  * tombstone if there was none. The rollback names the timestamps of the failed write, and a replica that has another version by
  * then ignores it.
  *
- *   1. rollback_prepare() reads the previous version before the write's first round. A small version is copied to memory. For a
+ *   1. rollback_prepare() reads the previous version before the write is first sent. A small version is copied to memory. For a
  *      large one, the read only stays open.
- *   2. rollback() decides whether restoring is safe. If it is, a large version is read back now, or fetched from the shards.
+ *   2. rollback() decides whether restoring is safe. If it is, a large version is read back now, or fetched if it is erasure-coded.
  *   3. rollback_all() queues a rollback for each peer that may have the write (replica_call.h), and writes the local one. The
  *      client's error waits only for the local rollback.
  *
@@ -59,7 +59,7 @@ static int keep_before(struct replicated_write *w)
 {
     struct needle *n = &w->before.needle;
     w->had_before = true;
-    w->fid.cookie = n->cookie; /* the rollback needs the stored cookie, which a delete with any_cookie may lack */
+    w->fid.cookie = n->cookie; /* the rollback needs the file id's stored cookie, which a trusted delete may omit */
     if (!w->before.in_memory || w->before.meta_only)
         return 0;
     w->before_copy = malloc(w->before.data.n + n->name.n + n->mime.n + n->pairs.n + 1);
@@ -86,7 +86,7 @@ static void before_known(struct replicated_write *w, int rc)
     else if (rc == DFS_ECOOKIE && w->is_delete)
         rc = DFS_ENOTFOUND;
     else if (rc == DFS_ECORRUPT || rc == DFS_EIO)
-        rc = 0, w->before_unread = true; /* go on: nothing could be restored, and the write makes the file readable */
+        rc = 0, w->before_unread = true; /* the write goes on, because it makes the file readable again */
     w->step_done(w, rc);
 }
 
@@ -308,7 +308,7 @@ static void read_back(struct replicated_write *w, int rc)
         }
     }
     if (rc == 0 && !crc32c_matches(w->before.needle.checksum, w->before_crc)) {
-        needle_read_doubt(&w->before); /* a rollback would give the corrupt data a valid checksum on every replica */
+        needle_read_doubt(&w->before); /* stop here, or every replica would get corrupt data with a valid checksum */
         rc = DFS_ECORRUPT;
     }
     if (rc != 0) {
@@ -363,21 +363,21 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
      * reach a peer and replace older versions there, so no older write may be acknowledged from now on. */
     if (w->generation != 0 && w->local_rc != 0)
         store_replica_close_async(w->l->data->store, w->fid.volume_id, w->stamp_ns);
-    if (w->before.meta_only) { /* see is_final_delete(); repair gives the tombstone to the replicas that lack it */
+    if (w->before.meta_only) { /* a final delete is not rolled back; repair gives the tombstone to the replicas that lack it */
         w->step_done(w, w->rc);
         return;
     }
     /* Do not roll back if a replica may be on SeaweedFS, which executes a rollback whatever version it has by then. If the volume
-     * has a replica set, even a local rollback is unsafe, because the comparison of replicas would copy it there. */
+     * has a replica set, even a local rollback is unsafe, because the comparison of replicas would copy it to SeaweedFS. */
     if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
         give_up_before(w, "on SeaweedFS a rollback could remove another write");
         return;
     }
-    if (w->unchecked) { /* the local version may be an old one from a backup, and a rollback would make it the newest */
+    if (w->unchecked) { /* not yet compared with its peers, this replica may be from a backup, with an old version */
         give_up_before(w, "this replica has not been compared yet");
         return;
     }
-    if (w->before_unread) { /* a rollback would leave nothing on peers where the old version was intact */
+    if (w->before_unread) { /* a rollback would delete the file, even on peers whose previous version was intact */
         give_up_before(w, "it cannot be read here");
         return;
     }

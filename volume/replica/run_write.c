@@ -1,4 +1,4 @@
-/* Starts one needle_write for each key, and joins their results in the caller's. */
+/* Deletes a *run* of nearby keys (run_write.h): starts one needle_write for each key, and merges the results into the caller's. */
 #include "volume/replica/run_write.h"
 
 #include <stdlib.h>
@@ -36,7 +36,7 @@ static void note_result(struct run_write *run, const struct needle_write *part, 
     }
 }
 
-/* Returns the result. */
+/* Frees the run, and returns its result: the first error of any key, or else the result of the first key. */
 static int end_run(struct run_write *run)
 {
     int rc = run->error != 0 ? run->error : run->first_rc;

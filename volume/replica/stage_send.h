@@ -15,13 +15,13 @@ struct stage_send {
     const struct stage *stage; /* must stay valid while `busy` */
     bool growing;              /* the upload is still arriving, so only what is already in the file can be sent */
     struct loop *loop;
-    struct work_pool *const *pool; /* *pool is NULL once the server is being freed */
-    void (*ready)(struct stage_send *s, int rc); /* ends a read: with rc 0, call stage_send_next() again */
-    bool busy;                                   /* a read is in progress, so this must not be freed */
+    struct work_pool *const *pool; /* the threads that read the file; *pool is NULL once the server is being freed */
+    void (*ready)(struct stage_send *s, int rc); /* called when a read ends; if rc is 0, call stage_send_next() again */
+    bool busy;                                   /* a read is in progress, so this struct must not be freed */
 
     /* private */
     struct stage_reader from;
-    bool reads_growing; /* `growing` when the read began */
+    bool reads_growing; /* the value of `growing` when the current read began */
     char *buf;
     uint64_t off;
     size_t n;

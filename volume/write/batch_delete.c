@@ -1,4 +1,5 @@
-/* Runs the deletes of a batch, up to BATCH_DELETE_PARALLEL at a time. */
+/* Runs the deletes of a batch, up to BATCH_DELETE_PARALLEL at a time. Each takes a slot, reads the file's metadata, and then
+ * deletes the file locally or on all replicas (batch_delete.h). */
 #include "volume/write/batch_delete.h"
 
 #include <stdlib.h>
@@ -23,13 +24,13 @@ struct batch_slot {
     };
 };
 struct batch_delete {
-    struct vs_loop *l; /* the loop that does the work, because the control loop never calls peers */
+    struct vs_loop *l; /* the event loop that runs the deletes; `caller` may be one that cannot call other servers */
     struct loop *caller;
     const struct bytes *fids;
     uint32_t count, next, running;
     struct batch_rights rights;
     uint32_t complete[BATCH_DELETE_VOLUMES]; /* volumes whose replicas are all online, hashed by id */
-    uint32_t failed[BATCH_DELETE_VOLUMES];   /* volumes with a failed delete, whose other files would each wait as long */
+    uint32_t failed[BATCH_DELETE_VOLUMES];   /* volumes in which a delete has failed; their other files fail at once */
     void (*done)(void *arg, const struct batch_result *results, uint32_t count);
     void *arg;
     struct loop_msg msg;
@@ -49,8 +50,8 @@ static void batch_result(struct batch_slot *t, int status, uint32_t size, const 
     t->owner->running--;
 }
 
-/* SeaweedFS's filer parses the text. Only "not found" means that the file is gone, and only certain words for a temporary error
- * make it retry later. Without them, a delete that failed temporarily would leak the file forever. */
+/* Returns the text for a failed delete, which SeaweedFS's filer parses. Only "not found" means that the file is gone, and only
+ * certain words make the filer retry later. Without those words, a delete that failed temporarily would leak the file forever. */
 static const char *failed_text(int rc)
 {
     switch (rc) {
@@ -79,7 +80,7 @@ static const char *failed_text(int rc)
 
 static void result_of_rc(struct batch_slot *t, int rc)
 {
-    if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) /* a guessed cookie must not reveal which files exist */
+    if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) /* one response for both, so that guessed ids do not reveal which files exist */
         batch_result(t, 404, 0, "not found");
     else
         batch_result(t, vs_write_status(rc, NULL), 0, failed_text(rc));
@@ -96,7 +97,7 @@ static void on_written(struct needle_write *w, int rc)
     batch_more(b);
 }
 
-/* Returns true if the slot continues asynchronously. */
+/* Starts deleting the slot's file from the local replica only. Returns true if on_written() will be called. */
 static bool batch_write(struct batch_slot *t)
 {
     struct needle_write *w = &t->write;

@@ -1,5 +1,6 @@
 /* Delays a client's write or delete just after this machine's clock has jumped ahead, until the master servers have voted on which
- * time is right (clock_wait.h). Each waiting request polls for that with a timer of its own, because a wait is rare and short. */
+ * time is right (clock_wait.h). Each waiting request polls for the end of the vote with a timer of its own, because a wait is rare
+ * and short. */
 #include "volume/write/clock_wait.h"
 
 #include "needle/err.h"

@@ -1,6 +1,7 @@
 /* Stores a group: several small replicated puts that a primary has sent in one request (volume/replica/put_group.h).
  *
- *   1. vs_group_request() admits the request as it would one replicated write. All its puts have the same volume and generation.
+ *   1. vs_group_request() admits the request as it would one replicated write. All its puts have the same volume and
+ *      generation (the version number of the volume's replica set).
  *   2. on_body() collects the body in memory, and on_end() decodes it and checks it against the digest in the query.
  *   3. start_put() gives each put its own stage and write. The puts that need not wait for the disk's admission control reach the
  *      writer thread in one step and in their order, so they can share a flush.
@@ -38,7 +39,7 @@ struct put {
 
 struct group_op {
     struct vs_request q;
-    struct upload u; /* holds the request's path, query and share of the upload limit; its stage is unused */
+    struct upload u; /* holds the request's path, query and share of the server's limit on uploads; its stage is unused */
     char *body;
     size_t body_bytes;
     struct put *puts;
@@ -216,7 +217,7 @@ static void drop_waiting(struct disk_wait *wait)
 {
     struct group_op *op = CONTAINER_OF(wait, struct group_op, wait);
 
-    op->running++; /* count this function, so that the request cannot end during the loop */
+    op->running++; /* count this function as a put, so that the request cannot end during the iteration */
     for (struct put *put = op->puts; put < op->puts + op->count; put++)
         if (put->stage != NULL && put->w.stage == NULL && stage_waits_for_admission(put->stage))
             drop_put(put);

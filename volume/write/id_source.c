@@ -1,4 +1,6 @@
-/* Takes ids from blocks, asks the masters for more, and responds to the uploads that get none. */
+/* Supplies file ids for uploads that come without one (id_source.h).  The ids come from *blocks*, which are ranges that a master
+ * has granted in advance.  An *assign* is the call to a master for one id or one block.  It runs on the server's *control loop*,
+ * the thread that has the connections to the masters. */
 #include "volume/write/id_source.h"
 
 #include <stdio.h>
@@ -15,9 +17,9 @@
 #include "net/site.h"
 #include "net/submit.h"
 
-/* After this time the next master is asked. */
+/* The timeout of an assign, after which the next master is asked. */
 #define CALL_DEADLINE_MS 3000u
-/* Writes that follow each other go to one volume, so that one flush covers them. */
+/* This many consecutive uploads get their ids from one block, and so go to one volume, where one flush covers them. */
 #define RUN_IDS        64u
 #define CALLS_MAX      4096u
 #define WHY_BYTES_MAX  768u
@@ -27,12 +29,12 @@
 struct id_call {
     struct id_source *source;
     struct id_terms terms;
-    struct id_order order; /* stock is NULL if the call is for a request */
-    struct id_wait *wait;  /* that request, which is held; NULL once it has been resumed */
+    struct id_order order; /* the block that is requested; order.stock is NULL if the call is for a waiting request */
+    struct id_wait *wait;  /* the waiting request, or NULL if there is none or it has been resumed */
     LIST_ENTRY(id_call) entry;
 
     struct loop_msg msg;
-    uint64_t tried; /* masters */
+    uint64_t tried; /* a bit for each master that has been asked */
     enum grpc_status status;
     struct id_grant grant;
     char url[ADDR_TEXT_MAX], public_url[ADDR_TEXT_MAX];
@@ -54,7 +56,7 @@ static bool is_writable(void *arg, uint32_t volume_id, uint32_t server)
     struct id_source *s = arg;
     struct volume_facts v;
 
-    (void)server; /* always this one */
+    (void)server; /* the blocks are always for volumes of this server */
     return store_volume_facts(s->l->data->store, volume_id, &v) && v.no_write == 0;
 }
 
@@ -88,7 +90,8 @@ void id_source_free(struct id_source *s)
 
 /* ---- the outcome of a call ---- */
 
-/* The new query names that server as its dataNode, so that it does not redirect the client again. */
+/* Redirects the upload to the server that the master has chosen.  The new query names that server as its dataNode, so that the
+ * client is not redirected again. */
 static void redirect(struct http_req *r, const struct id_call *c)
 {
     const char *to = addr_for_redirect(c->public_url, c->url);
@@ -147,7 +150,8 @@ static void on_call_ended(struct loop_msg *msg)
 
     LIST_REMOVE(c, entry);
     s->call_count--;
-    c->grant.for_any_client &= allowlist_source(ALLOWLIST_OF_VOLUME) != ALLOWLIST_OWN; /* which may be wider than the leader's */
+    /* This server's own allowlist may be wider than the master's, so clients cannot share a block. */
+    c->grant.for_any_client &= allowlist_source(ALLOWLIST_OF_VOLUME) != ALLOWLIST_OWN;
     if (c->order.stock != NULL)
         id_order_settle(s->blocks, &c->order, is_local ? &c->grant : NULL, loop_now_ms(s->l->loop));
     else if (c->status == GRPC_OK)
@@ -189,7 +193,7 @@ static void ask_next_master(struct loop_msg *msg)
     id_terms_request(&c->terms, c->order.count, &req);
     req.upload_server = (char *)(uintptr_t)node->self_url;
     req.upload_has_token = tokens_enforced(TOKEN_WRITE);
-    /* A server that is being freed cancels its calls while it closes the channels. */
+    /* Start no call while the server stops: closing a channel cancels its calls, and each cancelled call comes here again. */
     for (struct grpc_channel *ch; !atomic_load(&node->stopping) && (ch = s->masters(s->arg, &c->tried)) != NULL;)
         if (grpc_unary(ch, SUBMIT_ASSIGN_METHOD, &req.base, &master_pb__assign_response__descriptor, CALL_DEADLINE_MS, on_response,
                        c) == 0)
@@ -220,7 +224,7 @@ static void on_response(void *arg, enum grpc_status status, struct bytes message
 
 /* ---- taking an id ---- */
 
-/* Returns false if there is no memory for the call, or too many are in progress. */
+/* Starts an assign for the block `order`, or for the request w.  Returns false without memory, or if too many are in progress. */
 static bool start_call(struct id_source *s, const struct id_terms *terms, struct id_order order, struct id_wait *w)
 {
     struct id_call *c = s->call_count < CALLS_MAX ? malloc(sizeof *c) : NULL;
@@ -237,7 +241,7 @@ static bool start_call(struct id_source *s, const struct id_terms *terms, struct
     return true;
 }
 
-/* On failure the request has a response. */
+/* Reads the parameters of the assign from the request's query.  Returns an error after responding with it. */
 static int parse_terms(struct http_req *r, struct id_terms *out)
 {
     static const char *const names[ID_CLIENT] = {

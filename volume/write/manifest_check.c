@@ -1,4 +1,5 @@
-/* Checks the syntax of an uploaded chunk manifest, and that its chunks have no gaps or overlaps. */
+/* Checks the syntax of an uploaded manifest, the JSON list of a large file's chunks, and that the chunks have no gaps or
+ * overlaps. */
 #include "volume/write/manifest_check.h"
 
 #include <inttypes.h>
@@ -26,7 +27,8 @@ static int wrong(char why[MANIFEST_WHY_MAX], const char *fmt, ...)
     return DFS_EINVAL;
 }
 
-/* Empty chunks sort first, because SeaweedFS appends one to a file that exactly fills its last chunk. */
+/* Orders chunks by offset, and then by size, so that an empty chunk precedes one at the same offset. SeaweedFS appends an empty
+ * chunk to a file that exactly fills its last chunk. */
 static int by_offset(const void *a, const void *b)
 {
     const struct chunk_range *x = a, *y = b;
@@ -94,7 +96,7 @@ static int check_list(const json_t *doc, const json_t *list, char why[MANIFEST_W
         rc = check_ranges(p, n, &end, why);
     if (rc == 0 && size != NULL && !json_is_integer(size))
         rc = wrong(why, "its size is not a whole number");
-    /* Many writers use 0 for an unknown size. */
+    /* Compare the declared size with that of the chunks, unless it is 0, which many clients use for an unknown size. */
     if (rc == 0 && json_integer_value(size) != 0 && json_integer_value(size) != (json_int_t)end)
         rc = wrong(why, "its size is %" JSON_INTEGER_FORMAT " bytes, but its chunks have %" PRIu64, json_integer_value(size), end);
     free(p);
@@ -146,7 +148,8 @@ int manifest_check(struct bytes sent, bool gzip, char why[MANIFEST_WHY_MAX])
     return rc;
 }
 
-/* It parses as reads and deletes do, so that no spelling hides a chunk.  No master assigns a key above INT64_MAX. */
+/* Rejects a manifest with a chunk whose key is below first_key, or above INT64_MAX, where no master assigns any.  It uses the
+ * parser of reads and deletes, so that no unusual spelling hides a chunk from this check. */
 int manifest_check_age(struct bytes sent, bool gzip, uint64_t first_key, char why[MANIFEST_WHY_MAX])
 {
     struct manifest m;

@@ -34,8 +34,8 @@ struct waker {
 struct writer_inbox {
     alignas(64) _Atomic(struct writer_cmd *) newest;
     atomic_bool closed;
-    atomic_bool sleeping; /* set before the writer's last check of the inbox */
-    pthread_mutex_t lock; /* for sleeping only */
+    atomic_bool sleeping; /* the writer sleeps or is about to; set before its last check of the inbox */
+    pthread_mutex_t lock; /* taken only to put the writer to sleep and to wake it */
     pthread_cond_t wake;
     struct roll_member roll;
     struct disk_location *location; /* the writer's directory, whose disk waits_for_disk() examines */

@@ -22,7 +22,7 @@ struct writer_inbox;
 
 /* Creates an empty inbox. Returns 0 or DFS_ENOMEM. */
 int writer_inbox_new(struct writer_inbox **out);
-void writer_inbox_free(struct writer_inbox *in); /* NULL is fine */
+void writer_inbox_free(struct writer_inbox *in); /* NULL is allowed */
 
 /* ---- senders ---- */
 /* Passes ownership of cmd to the writer, which may free it before the call returns. Any thread; never blocks. */
@@ -46,14 +46,14 @@ void writer_inbox_claim(const struct writer_inbox *in);
  * takes no commands although its disk keeps up. */
 void writer_inbox_join_roll_call(struct writer_inbox *in, struct disk_location *loc, const char *name);
 void writer_inbox_leave_roll_call(struct writer_inbox *in);
-/* For CHECKs: returns whether the calling thread is the writer or the writer has ended, so that it may use the writer's state. */
+/* Returns whether the calling thread may use the writer's state: it is the writer, or the writer has ended. For assertions. */
 bool writer_is_current(const struct writer_inbox *in);
 /* Returns whether the calling thread is the writer of another data directory. */
 bool writer_is_foreign(const struct writer_inbox *in);
 /* Takes all posted commands, oldest first, linked by `next`. Returns NULL if there are none. */
 struct writer_cmd *writer_inbox_take(struct writer_inbox *in);
 bool writer_inbox_empty(const struct writer_inbox *in);
-/* Waits until the inbox is not empty, or until clock_mono_ns() reaches end_ns.  UINT64_MAX is no limit. */
+/* Waits until the inbox is not empty, or until clock_mono_ns() reaches end_ns.  With UINT64_MAX it has no timeout. */
 void writer_inbox_sleep(struct writer_inbox *in, uint64_t end_ns);
 /* Closes the inbox. The thread that joined the writer calls this after the writer has ended. */
 void writer_inbox_close(struct writer_inbox *in);

@@ -1,8 +1,8 @@
 /* Checks the files of an open volume for changes by other processes (file_check.h).
  *
- * A .dat is intact if its path still leads to the inode that was opened, it is at least as long as its data, and it begins with the
- * right version byte. Otherwise the volume goes offline, and the periodic volume_file_review() brings it back if the file has been
- * restored. */
+ * A .dat, the volume's data file, is intact if its path still leads to the inode that was opened, it is at least as long as its
+ * data, and it begins with the right version byte. Otherwise the volume goes offline, and the periodic volume_file_review() brings
+ * it back if the file has been restored. */
 #include "volume/engine/records/file_check.h"
 
 #include <inttypes.h>
@@ -13,8 +13,8 @@
 #include "net/sys/file_cache.h"
 #include "volume/engine/records/gen_read.h"
 
-/* Returns whether another file was written over this one, which usually changes the version in the superblock. The check is
- * skipped for a damaged volume, whose superblock may have been wrong when it was opened. */
+/* Returns whether another file was written over this one, which usually changes the version byte in the superblock, the file's
+ * header. The check is skipped for a damaged volume, whose superblock may have been wrong when it was opened. */
 static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
 {
     uint8_t version = 0, right[SUPERBLOCK_BYTES];
@@ -33,7 +33,8 @@ static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
  * DFS_EUNAVAILABLE. */
 static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
 {
-    atomic_store(&v->was_shortened, bytes < end && bytes >= superblock_end(&v->sb)); /* reopening needs the superblock */
+    /* Reopening can help only if the superblock is left. */
+    atomic_store(&v->was_shortened, bytes < end && bytes >= superblock_end(&v->sb));
     volume_set_no_write(v, VOLUME_OFFLINE,
                         "'%s.dat' was truncated or overwritten externally: it had %" PRIu64 " bytes, now %" PRIu64, v->base, end,
                         bytes);
@@ -82,7 +83,8 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     rc = disk_stat_brief(path, &st);
     if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
         return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
-    /* A vacuum may have started or finished swapping the file meanwhile. */
+    /* Do not take the file for replaced if stat() has merely failed, or if a vacuum (compaction) is swapping it or has just done
+     * so. */
     if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
         return volume_file_check_open(v, g, end, true);
     return mark_replaced(v);

@@ -1,5 +1,5 @@
-/* Reads the .dat of an open volume, and counts consecutive read errors, too many of which make the volume read-only (gen_read.h).
- * The count is one atomic word in the volume, because any thread may read. */
+/* Reads the .dat (the data file) of an open volume, and counts consecutive read errors, too many of which make the volume read-only
+ * (gen_read.h). The count is one atomic word in the volume, because any thread may read. */
 #include "volume/engine/records/gen_read.h"
 
 #include <errno.h>
@@ -9,7 +9,7 @@
 #include "volume/engine/records/salvage.h"
 #include "volume/engine/records/stub_table.h"
 
-/* A flag next to the count in volume->read_errors: the last error came from a cached read. */
+/* A flag next to the count in volume->read_errors: the last error came from a read of the page cache. */
 #define ERROR_OF_MEMORY 0x80000000u
 /* The cached checksums of the blocks of large records may use this fraction (1/n) of the memory budget -poolMB. By default they
  * then cover about 50 GB of records. */
@@ -63,9 +63,9 @@ void volume_gen_read_good(const struct volume_gen *g, bool cached)
 
 void volume_gen_keep_sums(struct volume_gen *g, uint64_t pos, struct block_sums *sums)
 {
-    /* Cached block sums let later reads skip the check of the whole record, so they are not kept for journals. A journal's reader
-     * must learn of damage from the status of the response, which needs that check first. When it reads a range, it verifies the
-     * range itself. */
+    /* Keep no checksums of blocks in the volumes of a gateway's journals. With them, later reads would skip the check of the whole
+     * record, but a journal's reader must learn of damage from the status of the response, which needs that check first. When that
+     * reader asks for a range, it verifies the range itself. */
     if (!collection_holds_journals(volume_role(g->volume)))
         file_sums_put(&g->sums, pos, sums, g->volume->shared->options.pool_bytes / SUMS_POOL_DIVISOR);
 }
