@@ -9,14 +9,14 @@
 
 #include "net/clock/possible_times.h"
 
-/* How far such a timestamp may be ahead of the cluster time.  Servers treat a timestamp that is over a year ahead as corrupt, so
- * this limit stays a day below that. */
+/* How far a record's timestamp may be ahead of the cluster time.  Servers treat a timestamp that is over a year ahead as corrupt,
+ * so this limit stays a day below that. */
 #define LIFETIME_STAMP_AHEAD_MAX_NS (364 * NS_PER_S * 86400)
 /* The error text for a write with a TTL while lifetime_stamp_is_valid() is false. */
 #define LIFETIME_STAMP_INVALID      "the clock has jumped ahead by a year or more: a TTL cannot begin until that is trusted"
 
-/* Returns the least timestamp that such a record must have, which is the latest time that may be right.  Returns 0 if that time is
- * the cluster time, or is too far ahead to be a valid timestamp. */
+/* Returns the least timestamp for a record that begins a lifetime, which is the latest time that may be right.  Returns 0 if that
+ * time is the cluster time, or is too far ahead to be a valid timestamp. */
 static inline uint64_t lifetime_stamp_ns(void)
 {
     struct possible_times t = clock_possible_times();

@@ -11,8 +11,8 @@
 
 #include "volume/engine/store_directories.h"
 
-/* How long a start waits for the disk.  The timeout is long, because a journal with one replica cannot be opened without the
- * directory. */
+/* How long a starting server waits for the journal directory's disk to respond.  The timeout is long, because a journal with one
+ * replica cannot be opened without the directory. */
 #define JOURNAL_DIR_TIMEOUT_S 30u
 
 struct store;
@@ -22,8 +22,8 @@ struct store;
 bool journal_dir_hangs(const char *path);
 /* Like journal_dir_hangs(), but probes the disk again at each call. */
 bool journal_dir_probe_hangs(const char *path);
-/* Records in store_journal_dir_error() that the store was opened without its journal directory, because that hangs.  Call it before
- * the server starts. */
+/* Records in store_journal_dir_error() that the store was opened without its journal directory, because its disk hangs.  Call it
+ * before the server starts. */
 void store_note_hanging_journal_dir(struct store *s, const char *path);
 
 /* Checks that the disk of the journal directory `path` is mounted.  Returns DFS_ENOTFOUND if it is not, or DFS_ECORRUPT if that is
@@ -40,7 +40,7 @@ uint32_t store_read_journal_dir_ids(struct store *s, char out[JOURNAL_DIR_IDS_MA
  * before the server starts.  Blocks. */
 void store_find_unused_journal_dir(struct store *s);
 /* Returns the path that store_find_unused_journal_dir() found, which lives as long as the store.  Returns NULL if it found none, or
- * if a reload has added that directory since.  This function and the next two are for any thread. */
+ * if a reload of the options has added that directory since.  This function and the next two are for any thread. */
 const char *store_unused_journal_dir(const struct store *s);
 /* Returns the clock_mono_ms() at which the slot's directory was found to be rolled back to an older state, or 0. */
 uint64_t store_journal_dir_rolled_back_ms(struct store *s, uint32_t index);

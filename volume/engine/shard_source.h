@@ -1,9 +1,9 @@
 /* The callbacks through which the engine reads erasure-coded data.
  *
- * In a coded volume, a *stub* stands in for a record whose bytes are in a shard set, spread over several servers. The *content* of
- * a shard set is the data that was encoded: the records, followed by a *catalog* of their stubs. The engine knows nothing of those
- * servers or of the erasure code. It asks for a range of the content, and the volume server fetches or reconstructs that range
- * (volume/shards/).
+ * In an erasure-coded volume, a *stub* stands in for a record whose bytes are in a shard set, spread over several servers. The
+ * *content* of a shard set is the data that was encoded: the records, followed by a *catalog* of their stubs. The engine knows
+ * nothing of those servers or of the erasure code. It asks for a range of the content, and the volume server fetches or
+ * reconstructs that range (volume/shards/).
  *
  * The callbacks block, and run on any thread but an event loop or a writer, several at once. They return DFS_EUNAVAILABLE if too
  * few shards can be reached or the shard set is unknown, DFS_ECORRUPT if too few blocks are intact, and DFS_ENOMEM. */
@@ -18,7 +18,7 @@ struct store;
 /* The most bytes that the engine asks for in one call. */
 #define SHARD_SOURCE_READ_MAX (1u << 20)
 
-/* Where the catalog is in the content, according to the shard set's manifest. The records are in front of the catalog. */
+/* Where the catalog is in the content, according to the description stored with the shards. The records precede the catalog. */
 struct catalog_extent {
     uint32_t volume_id;
     uint64_t offset;
@@ -26,8 +26,8 @@ struct catalog_extent {
 };
 
 struct shard_source {
-    /* Fills `out` with n bytes of the content, from blocks that were checked against the manifest. DFS_EINVAL: the range is not
-     * inside the content. */
+    /* Fills `out` with n bytes of the content, from blocks whose checksums were verified. DFS_EINVAL: the range is outside the
+     * content. */
     int (*read)(void *arg, uint64_t shard_set, uint64_t offset, size_t n, void *out);
     /* Finds the catalog in the content of the shard set. */
     int (*find_catalog)(void *arg, uint64_t shard_set, struct catalog_extent *out);

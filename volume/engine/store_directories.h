@@ -7,8 +7,8 @@
  *   store_dirs_open() ... store_dir_publish() -> JOINING -> store_dir_serve() -> IN_USE <-> store_dir_fence() <-> FENCED
  *   FENCED -> store_dir_unlist(), store_dir_close() -> CLOSING -> (its thread) -> CLOSED
  *
- * One thread at a time may call these functions, after store_load_start() and before store_stop().  It must not be a loop.  The
- * enum dir_state is in store.h. */
+ * One thread at a time may call these functions, after store_load_start() and before store_stop().  It must not be an event loop.
+ * The enum dir_state is in store.h. */
 #ifndef DFS_VOLUME_ENGINE_STORE_DIRECTORIES_H
 #define DFS_VOLUME_ENGINE_STORE_DIRECTORIES_H
 
@@ -23,7 +23,7 @@ int dir_fail(char why[DIR_WHY_MAX], int rc, const char *fmt, ...) __attribute__(
 /* The options of one data directory. */
 struct dir_spec {
     const char *path;
-    uint32_t max_volumes; /* 0 = by free space */
+    uint32_t max_volumes; /* the most volumes that it may hold; 0 = as many as its free space allows */
     const char *disk_type;
     struct min_free min_free;
 };
@@ -55,14 +55,14 @@ int store_dir_unlist(struct store *s, uint32_t index);
  * the directory any more, which cannot happen while its disk hangs.  Until then no other disk may be served at that path, because a
  * thread that resumes could change the files there. */
 void store_dir_close(struct store *s, uint32_t index);
-/* Sets location_info.awaited, which says that a new disk is expected at the path of a released directory. */
+/* Records whether a new disk is expected at the path of a released directory.  The flag is reported as location_info.awaited. */
 void store_dir_await(struct store *s, uint32_t index, bool awaited);
 
 /* Reads the id of a directory that is not open.  DFS_ENOTFOUND: it has none.  DFS_ECORRUPT, or the error of a file call. */
 int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX]);
 /* Marks a directory that is being restored from a backup (backup/restore_target.h).  No server uses a directory with this file. */
 #define RESTORE_MARKER_NAME "dfs.restoring"
-/* Reads the cluster mark of a directory that is not open.  Returns whether the directory belongs to a cluster. */
+/* Reads from a directory that is not open which cluster it belongs to (cluster_mark.h).  Returns false if it belongs to none. */
 bool store_dir_read_cluster(const char *path, struct cluster_mark *out);
 
 #endif

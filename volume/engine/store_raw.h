@@ -5,7 +5,9 @@
  *
  *   arrival_begin() -> arrival_append() ... -> arrival_verify() -> arrival_mount() -> arrival_release()
  *
- * All calls block, and may return the errors of store_replica.h. Each object is used by one thread at a time. */
+ * The .dat is the volume's data file. The space of its dead records is freed by a *vacuum*, which rewrites it, or by *punching
+ * holes*. The *scrub* verifies and repairs records in the background. All calls block, and may return the errors of
+ * store_replica.h. Each object is used by one thread at a time. */
 #ifndef DFS_VOLUME_ENGINE_STORE_RAW_H
 #define DFS_VOLUME_ENGINE_STORE_RAW_H
 
@@ -15,13 +17,13 @@
 struct store;
 
 /* ---- reading ---- */
-/* A snapshot of a volume. Its lengths are consistent with each other, and no vacuum runs while it is open. */
+/* A snapshot of a volume. The lengths of its data and its index belong together, and no vacuum runs while it is open. */
 struct raw_volume {
     struct volume_info info;
     unsigned offset_width;
     uint64_t entry_count, idx_bytes;
-    /* Hole punching pauses while the volume is copied. The reader may set one of these to say that a copy begins or ends with this
-     * snapshot. The pause ends when all copies that have begun have ended. */
+    /* Hole punching pauses while the volume is copied, which may take several snapshots. The reader sets one of these to say that a
+     * copy begins or ends with this snapshot. The pause ends when all copies that have begun have ended. */
     bool begins_copy, ends_copy;
     bool tolerates_holes; /* set by a reader that accepts new holes; hole punching then does not pause after raw_close() */
 };
@@ -39,15 +41,16 @@ int raw_read(struct raw_volume *r, uint64_t pos, uint64_t n, struct bytes *out);
 int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out);
 /* Returns the current index entry of the key's live record. DFS_ENOTFOUND. */
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out);
-/* Gets the cookie of the key's live record from the table of versions or from a stub. Returns false if neither has it, and the
- * caller must then read the record. */
+/* Gets the cookie (the random part of the file id) of the key's live record without reading the record. Returns false if it is not
+ * known in that way, and the caller must then read the record. */
 bool raw_find_cookie(struct raw_volume *r, uint64_t key, uint32_t *out);
-/* Reads bytes of the .dat as they are stored into the caller's memory. DFS_ECORRUPT: the range is not inside the file. */
+/* Reads bytes of the .dat into the caller's memory, as stored, even after raw_expand(). DFS_ECORRUPT: they are not inside the
+ * file. */
 int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out);
 /* Has the scrub examine the key's record, which the caller has found corrupt or unreadable. Does not block. */
 void raw_suspect(struct raw_volume *r, uint64_t key);
-/* Returns whether the record n is doubted: the checksum of its header and metadata differs, and the scrub has not confirmed the
- * record (read/doubts.h). */
+/* Returns whether the record's header or metadata may be damaged: their checksum differs, and the scrub has not found that to be
+ * harmless (read/doubts.h). */
 bool raw_is_doubted(struct raw_volume *r, const struct needle *n);
 /* Calls fn for each index entry starting at `from`. A nonzero result of fn stops the iteration and is returned. */
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
@@ -69,9 +72,9 @@ int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint
 /* Computes the fingerprint of one record. */
 void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES]);
 
-/* Atomically stores an extra file next to a volume. next() supplies the pieces, and an empty one at the end. DFS_EINVAL: a
- * malformed suffix; DFS_EDENIED: the suffix belongs to one of the volume's own files; DFS_EEXIST: another file is being received;
- * DFS_ENOSPC. */
+/* Atomically stores a further file with that suffix beside the volume's files. next() supplies the pieces, and an empty one at the
+ * end. DFS_EINVAL: a malformed suffix; DFS_EDENIED: the suffix belongs to one of the volume's own files; DFS_EEXIST: another file
+ * is being received; DFS_ENOSPC. */
 [[nodiscard]] int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix,
                                    int (*next)(void *arg, struct bytes *piece), void *arg);
 
@@ -87,11 +90,11 @@ struct arrival {
     struct store *store;
     uint32_t volume_id;
     const char *collection;
-    const char *disk_type; /* canonical; NULL = any */
+    const char *disk_type; /* the kind of disk to store it on, in its canonical spelling; NULL = any */
     uint64_t expected_bytes;
     uint32_t other_replicas; /* number of replicas on other servers; 0 = unknown */
-    /* SeaweedFS's shard files may have the same volume id. The caller must move them aside with store_legacy_hold() before
-     * arrival_mount(). */
+    /* Set if the volume is rebuilt from SeaweedFS's erasure-coding shards, whose files may then have the same volume id. The caller
+     * must move them aside with store_legacy_hold() before arrival_mount(). */
     bool from_shards;
     bool (*cancelled)(void *arg);
     void *arg;
@@ -99,7 +102,7 @@ struct arrival {
     /* out */
     uint32_t dir_index;
     uint64_t bytes[ARRIVAL_FILES];
-    uint64_t last_ns; /* of the last record, once it is verified */
+    uint64_t last_ns; /* the timestamp of the last record; set by arrival_verify() */
     char why[256];    /* the reason for a failure, or "" */
 
     /* private */

@@ -1,8 +1,9 @@
 /* The engine's interface for replication: which writes a replica rejects, its digest, and merging versions from a peer replica.
  *
- * A *version* of a needle is a record or a tombstone, identified by its append time. The *digest* is the sum modulo 2^64 of a hash
- * of each live needle (key, cookie, Size, checksum, append time), so it does not depend on order, dead bytes or tombstones. The
- * writer updates it with each write. It is kept in *buckets* of keys, so that a difference can be narrowed down.
+ * A *needle* is a stored file. Its *versions* are records and *tombstones* (deletes), identified by their append times. A *vacuum*
+ * rewrites a volume without its dead records. The *digest* is the sum modulo 2^64 of a hash of each live needle (key, cookie, size,
+ * checksum, append time), so it does not depend on order, dead bytes or tombstones. The writer updates it with each write. It is
+ * kept in *buckets* of keys, so that a difference can be narrowed down.
  *
  * Replicas receive the same writes at slightly different moments, so their current digests rarely match under load. They are
  * compared as of a *watermark* instead. That is a timestamp, and the digest as of a watermark excludes the changes made by later
@@ -24,22 +25,24 @@
 struct store;
 
 /* ---- admission of writes ---- */
-/* What a replica must know of its replica set to accept or reject a write. The set's generation rises when its members change. */
+/* The *guard*: what a replica must know of its replica set to accept or reject a write. The set's *generation* is a number that
+ * rises when its members change. */
 struct replica_guard {
     uint32_t generation; /* writes with an older generation, or none, are rejected; 0 = generations are not checked */
     /* The replica is still being filled from a peer. It rejects *rollbacks*, which undo a failed write, because it cannot know what
      * that write replaced. */
     bool backfilling;
-    bool awaits;         /* a peer is offline: vacuum keeps the tombstones after the watermark that was agreed when this was set */
+    bool awaits;         /* a peer is offline, so vacuum keeps the tombstones after the watermark agreed before that */
 };
-/* Sets the guard for all writes that the writer accepts from now on. It also applies to a volume that is still loading or not
- * here yet, and survives unmount and mount. It is not stored on disk. Any thread; does not block. */
+/* Sets the guard for all writes that the volume accepts from now on. It also applies to a volume that is still loading or not here
+ * yet, and survives unmount and mount. It is not stored on disk. Any thread; does not block. */
 int store_replica_guard(struct store *s, uint32_t volume_id, struct replica_guard guard);
-/* Raises the closed watermark to time_ns for all writes that the writer accepts from now on. Any thread; does not block. */
+/* Raises the closed watermark to time_ns for all writes that the volume accepts from now on. Any thread; does not block. */
 void store_replica_close_async(struct store *s, uint32_t volume_id, uint64_t time_ns);
 
 /* ---- the digest ---- */
-/* A replica keeps the changes of its digest for the last WATERMARK_STEPS steps of time, each about a quarter of a second long. */
+/* To compute its digest as of a recent watermark, a replica keeps the digest's changes for the last WATERMARK_STEPS steps of time.
+ * A step is about a quarter of a second. */
 #define WATERMARK_STEP_NS (1ull << 28)
 #define WATERMARK_STEPS   128u
 #define DIGEST_BUCKETS    512u
@@ -51,8 +54,8 @@ static inline uint32_t digest_bucket_of(uint64_t key)
     return (uint32_t)(((key >> 6) * 0x9e3779b97f4a7c15ull) >> 55);
 }
 
-/* Rounds an append time to 18 minutes, for the hash of an *inherited* record: one from before inherited_ns, which SeaweedFS wrote.
- * SeaweedFS's replicas of one upload differ slightly in append time and may differ in Size, so that hash omits Size too. */
+/* Rounds an append time to 18 minutes, for the hash of a record that SeaweedFS wrote, which is one from before inherited_ns. Its
+ * replicas of one upload differ slightly in append time and may differ in size, so that hash omits the size too. */
 static inline uint64_t digest_coarse_time(uint64_t time_ns)
 {
     return time_ns >> 40;
@@ -61,27 +64,27 @@ static inline uint64_t digest_coarse_time(uint64_t time_ns)
 /* The digest and the watermarks of a replica at one moment. */
 struct replica_facts {
     bool summed;           /* the digest is known; if not, call store_replica_compute_digest() */
-    uint64_t digest;       /* covers all versions that readers can see */
-    uint64_t opening;      /* changes each time the volume is opened */
-    uint64_t changes;      /* increases with each stored version */
+    uint64_t digest;       /* the current digest, which covers all versions that readers can see */
+    uint64_t opening;      /* a number that changes each time the volume is opened */
+    uint64_t changes;      /* a counter that increases with each stored version */
     uint64_t newest_ns;    /* upper bound on the time of any version here */
-    uint64_t closed_ns;    /* closed watermark: writes and rollbacks up to it are rejected; opening raises it to the present */
+    uint64_t closed_ns;    /* closed watermark: writes up to it are rejected; opening the volume raises it to the present */
     uint64_t agreed_ns;    /* agreed watermark; 0 = none yet */
-    uint64_t forgot_ns;    /* no tombstone later than this has been dropped */
+    uint64_t forgot_ns;    /* tombstones up to this time may have been dropped, but no later one */
     uint64_t opened_ns;    /* when the volume was opened; until then, someone may have replaced its files */
-    uint64_t inherited_ns; /* SeaweedFS wrote the earlier records; digests are comparable only if this is equal */
+    uint64_t inherited_ns; /* SeaweedFS wrote the records before this time; digests are comparable only if it is equal */
 };
 /* Copies the replica's current facts to *out. Any thread; does not block. */
 int store_replica_facts(struct store *s, uint32_t volume_id, struct replica_facts *out);
 
-/* Raises the closed watermark, waits for the writes that the writer has accepted, and returns the digest as of the watermark
- * (digest may be NULL). The digest is available for any watermark from newest_ns on, and for multiples of WATERMARK_STEP_NS up
- * to WATERMARK_STEPS before newest_ns, but not from before the volume was opened; otherwise DFS_ESTALE. DFS_ENOTFOUND: the
- * digest is unknown. The watermark is closed in spite of either error. */
+/* Closes the watermark, waits for the writes that were already accepted, and sets *digest, which may be NULL, to the digest as of
+ * the watermark. That is available for any watermark from newest_ns on, and for multiples of WATERMARK_STEP_NS up to
+ * WATERMARK_STEPS before newest_ns, but not from before the volume was opened; otherwise DFS_ESTALE. DFS_ENOTFOUND: the digest is
+ * unknown. The watermark is closed in spite of either error. */
 [[nodiscard]] int store_replica_close(struct store *s, uint32_t volume_id, uint64_t watermark_ns, uint64_t *digest);
 /* Returns the current digest of each bucket. DFS_ENOTFOUND: the digest is unknown. */
 int store_replica_buckets(struct store *s, uint32_t volume_id, uint64_t out[DIGEST_BUCKETS]);
-/* Records an agreed watermark. It becomes durable with the next checkpoint, and before vacuum drops a tombstone because of it.
+/* Records an agreed watermark. It is saved to disk a little later, and always before vacuum drops a tombstone because of it.
  * DFS_ESTALE: the guard has a different generation. */
 [[nodiscard]] int store_replica_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns);
 /* Records durably that tombstones up to time_ns may be missing (forgot_ns). A replica that was filled from a peer needs this,
@@ -91,8 +94,8 @@ int store_replica_forget(struct store *s, uint32_t volume_id, uint64_t time_ns);
 [[nodiscard]] int store_replica_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns);
 /* Recomputes the digest from the files while writes continue, and stores the result. pace() receives the number of bytes read, may
  * sleep, and cancels by returning an error. *differed is set if the previous digest was different. DFS_ESTALE: a damaged record was
- * replaced meanwhile. DFS_ECORRUPT: the map has needles that the files lack. A limited number of records may have unreadable pages.
- * They are hashed with filler bytes in those pages, just as a peer would receive them (`salvages` in store_entries.h). */
+ * replaced meanwhile. DFS_ECORRUPT: the index has needles that the files lack. A limited number of records may have unreadable
+ * pages. They are hashed with filler bytes in those pages, just as a peer would receive them (`salvages` in store_entries.h). */
 int store_replica_compute_digest(struct store *s, uint32_t volume_id, int (*pace)(void *arg, uint64_t bytes), void *arg,
                                  bool *differed);
 
@@ -101,26 +104,26 @@ int store_replica_compute_digest(struct store *s, uint32_t volume_id, int (*pace
 struct replica_version {
     uint64_t key;
     struct bytes record; /* raw bytes from the peer's .dat; empty for a tombstone */
-    uint64_t time_ns;    /* of a tombstone; 0 = the peer has no record of the key */
-    bool as_it_is;       /* store it despite a wrong checksum, because no replica is intact */
+    uint64_t time_ns;    /* the time of a tombstone; 0 = the peer has no version of the key at all */
+    bool as_it_is;       /* store the record despite a wrong checksum, because no replica has an intact one */
     int rc;              /* out: 0 = stored; DFS_EEXIST: the local version is equal or wins; DFS_ECORRUPT */
 };
 /* The state of the replica set under which versions were fetched, and the rule by which they win. */
 struct merge_terms {
     uint32_t generation; /* the set's generation before the versions were fetched */
     uint64_t agreed_ns;  /* the agreed watermark at that time */
-    /* Local versions up to this time always lose. It is the watermark for a backfilling replica, and otherwise 0. After it, the
-     * later time wins; on equal times the greater checksum wins, and a record wins over a tombstone. In volume versions 1 and 2,
-     * which store no times, every local version loses unless it was written after this watermark; with 0, only a damaged record
-     * loses. */
+    /* Local versions up to this time always lose. It is the watermark for a replica that is being filled from a peer, and otherwise
+     * 0. After it, the later time wins; on equal times the greater checksum wins, and a record wins over a tombstone. In volumes of
+     * formats 1 and 2, which store no times, every local version loses unless it was written after this time; with 0, only a
+     * damaged record loses. */
     uint64_t yields_ns;
     /* The merge may use a part of the disk's reserved space, because a new erasure coding of the volume waits for this repair. */
     bool has_shard_set;
 };
-/* Verifies the records and appends those that win, byte for byte. They are durable on return. A closed watermark, a cookie
- * mismatch, a sealed volume and an operator's read-only flag do not prevent this. Of several versions of a key, only the last is
- * used. A corrupt local record is replaced by an intact one with the same time. DFS_ESTALE: the terms have changed. DFS_EBUSY:
- * try again. DFS_ENOSPC, DFS_EREADONLY. After an error, some versions may have been stored. */
+/* Verifies a peer's versions, and appends those that win, byte for byte. They are durable on return. A closed watermark, another
+ * cookie in the file id, a full volume and an operator's read-only flag do not prevent this. Of several versions of a key, only the
+ * last is used. A corrupt local record is replaced by an intact one with the same time. DFS_ESTALE: the terms have changed.
+ * DFS_EBUSY: try again. DFS_ENOSPC, DFS_EREADONLY. After an error, some versions may have been stored. */
 [[nodiscard]] int store_replica_merge(struct store *s, uint32_t volume_id, const struct merge_terms *terms,
                                       struct replica_version *v, uint32_t count);
 

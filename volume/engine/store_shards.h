@@ -1,9 +1,10 @@
 /* The engine's interface to the erasure-coding shards that this server stores.
  *
- * A shard is a file dfs.shards/ID.NN in a data directory, where ID names the shard set and NN is the shard's index.  The shard's
- * blocks are followed by its *manifest*, which describes the set and has a CRC for each block.  A new file has a temporary name
- * until store_shard_commit() has read it back and verified it.  A block that is later found corrupt is remembered as *bad* until it
- * is repaired.  A shard that is no longer needed is *retired*, which usually moves it to the trash.
+ * A shard is a file dfs.shards/ID.NN in a data directory, where ID names the *shard set* (all shards of one encoding of a volume)
+ * and NN is the shard's index.  The shard's blocks are followed by its *manifest*, which describes the set and has a CRC for each
+ * block.  A new file has a temporary name until store_shard_commit() has read it back and verified it.  A block that is later found
+ * corrupt is remembered as *bad* until it is repaired.  A shard that is no longer needed is *retired*, which usually moves it to
+ * the *trash*, from where it can be restored.
  *
  * The engine knows nothing of the masters' log or of other servers; volume/holder/ decides what is written and retired.
  * shards/DESIGN.md has the states of a file and what a crash leaves.  An event loop must not make the calls marked "blocks". */
@@ -40,13 +41,13 @@ struct shard_file_info {
     enum shard_file_state state;
     const char *fault; /* a constant phrase, such as "has a corrupt manifest"; NULL for a whole file */
     uint64_t file_bytes;
-    uint32_t volume_id; /* this and the next three are from the manifest; 0 if that is unreadable */
+    uint32_t volume_id; /* this and the next three fields are from the manifest; 0 if that is unreadable */
     uint32_t data_shards, parity_shards;
     uint64_t shard_bytes;
-    uint32_t bad_blocks;  /* known to be corrupt or unreadable */
+    uint32_t bad_blocks;  /* how many blocks are known to be corrupt or unreadable */
     uint32_t repairs;     /* how many blocks were repaired since the file was opened */
     uint64_t verified_ms; /* Unix time at which the last complete check began; 0 = unknown */
-    bool scrub_due;       /* a scrub was requested, or another process has changed the file */
+    bool scrub_due;       /* a check of the whole shard was requested, or another process has changed the file */
     bool available;       /* its disk neither hangs nor has failed or vanished */
 };
 
@@ -55,7 +56,7 @@ struct shard_file_info {
 bool store_find_directory(struct store *s, struct bytes uuid, uint32_t *dir_index);
 /* Returns whether the directory rejects writes for lack of space. */
 bool store_directory_is_low(struct store *s, uint32_t dir_index);
-/* Returns whether every directory in use has been listed.  Until then, a shard that is not listed may still exist. */
+/* Returns whether the shards of all directories in use have been found after the start.  Until then, the list may be incomplete. */
 bool store_shards_loaded(struct store *s);
 /* Returns a number that changes whenever the result of store_shards_list() does, except for `scrub_due` and `available`.  Each
  * change also triggers store_on_change(). */
@@ -63,18 +64,18 @@ uint64_t store_shards_version(struct store *s);
 /* Lists the shards of one directory or of SHARD_ANY_DIR, ordered by directory, set and index.  The caller frees *out, which is NULL
  * if there are none.  Files that are still being written are not listed.  DFS_ENOMEM. */
 int store_shards_list(struct store *s, uint32_t dir_index, struct shard_file_info **out, uint32_t *count);
-/* Describes one shard, or with SHARD_ANY_DIR its best copy.  Returns false if there is no such shard. */
+/* Describes one shard; with SHARD_ANY_DIR, its copy in the best state among all directories.  Returns false if there is none. */
 bool store_shard_info(struct store *s, struct shard_place place, struct shard_file_info *out);
 /* Copies the collection that the shard's manifest names to `out`, or "" if the manifest is unreadable. */
 void store_shard_collection(struct store *s, struct shard_place place, char out[COLLECTION_NAME_MAX + 1]);
 
 /* ---- reading ---- */
-/* Takes a reference to the best copy of a shard, or to the one in that directory.  A shard that was retired a short time ago is
- * still found, so that downloads can finish.  DFS_ENOTFOUND, DFS_ELOADING, DFS_ECORRUPT (it is not whole).  Any thread. */
+/* Takes a reference to a shard, chosen as by store_shard_info().  A shard that was retired a short time ago is still found, so that
+ * downloads can finish.  DFS_ENOTFOUND, DFS_ELOADING, DFS_ECORRUPT (it is not SHARD_FILE_WHOLE).  Any thread. */
 int store_shard_get(struct store *s, struct shard_place place, struct stored_shard **out);
 /* Like store_shard_get(), but also returns a damaged file.  The caller must verify its bytes, and cannot use its manifest. */
 int store_shard_get_remains(struct store *s, struct shard_place place, struct stored_shard **out);
-/* Drops a reference.  This never closes a file, so a loop may call it.  NULL is allowed. */
+/* Drops a reference.  This never closes a file, so an event loop may call it.  NULL is allowed. */
 void stored_shard_unref(struct stored_shard *shard);
 /* Returns the footer of the shard's manifest, without the table of CRCs.  The result is valid as long as the reference. */
 const struct shard_manifest *stored_shard_manifest(const struct stored_shard *shard);
@@ -88,8 +89,8 @@ int stored_shard_read(struct stored_shard *shard, uint64_t offset, void *buf, si
 int stored_shard_read_cached(struct stored_shard *shard, uint64_t offset, void *buf, size_t n, bool verify);
 /* Returns the threads that read from the file's disk.  The pool is valid as long as the store. */
 struct work_pool *stored_shard_readers(struct stored_shard *shard);
-/* Return the queue in which a read of the shard waits for the disk, and the counters for its cost.  Both live as long as the
- * store. */
+/* These return the queue in which a read of the shard waits for the disk, and the counters of each client's load on that disk.
+ * Both live as long as the store. */
 struct disk_queue *stored_shard_queue(struct stored_shard *shard);
 struct tenant_load *stored_shard_tenants(struct stored_shard *shard);
 /* Checks that the file is still in place and unchanged, that its whole manifest is intact, and that no block is known to be bad.
@@ -112,8 +113,8 @@ struct shard_pace {
                                     uint32_t volume_id);
 /* Flushes the first file_bytes of the new file, reads them back from the disk, checks the manifest and every block, and gives the
  * file its name.  Up to `tolerated` blocks may be bad.  It replaces an earlier file of the same shard.  Without a new file, it
- * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file has
- * the name), or the errors of store_shard_write().  Except after DFS_EBUSY, no temporary file remains. */
+ * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (it is of another cluster), DFS_EEXIST (another
+ * cluster's file has the name), or the errors of store_shard_write().  Except after DFS_EBUSY, no temporary file remains. */
 [[nodiscard]] int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated,
                                      struct shard_pace pace);
 /* Lists the new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
@@ -124,9 +125,9 @@ int store_shard_abandon(struct store *s, struct shard_place place);
 
 /* ---- retiring: blocks ---- */
 enum shard_disposal {
-    SHARD_TO_TRASH, /* kept for -undoDays, and served to downloads that are in progress */
+    SHARD_TO_TRASH, /* moved to the trash for -undoDays, and still served to downloads that are in progress */
     SHARD_REMOVE,   /* removed at once, because the shard is stored elsewhere */
-    SHARD_PURGE,    /* removed also from the trash, and no longer readable */
+    SHARD_PURGE,    /* removed at once, even from the trash, and no longer readable */
 };
 /* Retires the shard in that directory, or in all with SHARD_ANY_DIR, including an uncommitted file of it.  A shard that is not
  * there is no error. */
@@ -137,7 +138,8 @@ int store_shards_restore(struct store *s, uint64_t set_id);
 /* ---- scrub ---- */
 /* Requests a *scrub*, which is a check of the whole shard, unless one has begun at since_ms (Unix time) or later.  Any thread. */
 void store_shard_request_scrub(struct store *s, struct shard_place place, uint64_t since_ms);
-/* Restores verified_ms after a start.  If the file has changed since that time, a scrub becomes due instead.  Any thread. */
+/* Sets the shard's verified_ms after a start, from the caller's saved record.  If the file has changed since that time, a scrub
+ * becomes due instead.  Any thread. */
 void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_t verified_ms);
 /* Verifies the manifest and every block on the disk, and records which blocks are bad.  Returns 0 if it has reached a verdict, even
  * that the shard is damaged: store_shard_info() tells which.  An error means that the check is incomplete: DFS_ENOMEM,

@@ -9,7 +9,7 @@
 
 struct store;
 
-/* Returns whether the volume once had blobs, and all of them are deleted.  Pure. */
+/* Returns whether the volume once had blobs, and all of them are deleted.  An erasure-coded volume never counts. */
 static inline bool volume_is_emptied(const struct volume_info *v)
 {
     return v->live_count == 0 && v->shard_set == 0 && (v->file_count > 0 || v->compact_revision > 0);
@@ -17,10 +17,10 @@ static inline bool volume_is_emptied(const struct volume_info *v)
 
 /* Returns whether removing v, which has no live blobs, would give its directory a free slot.  Any thread. */
 bool store_empty_takes_slot(struct store *s, const struct volume_info *v);
-/* Checks that the volume is in a user's collection, is intact, is not marked read-only, has no live file, and has not been written
- * for quiet_s.  With `apply` it then stops the writes, checks again after those in flight, and removes the volume, into the trash
- * if it has had files.  DFS_EEXIST: it has a file or a recent write; DFS_EBUSY: it is in any other state; DFS_ENOVOLUME.
- * Blocks. */
+/* Checks that the volume may be removed: it is in a user's collection, intact, not marked read-only, without a live file, and has
+ * not been written for quiet_s.  With `apply` it then stops the writes, checks again after those in flight, and removes the volume,
+ * into the trash (for undo) if it has had files.  DFS_EEXIST: it has a file or a recent write; DFS_EBUSY: it fails another check;
+ * DFS_ENOVOLUME.  Blocks. */
 int store_remove_empty(struct store *s, uint32_t volume_id, uint64_t quiet_s, bool apply);
 
 #endif

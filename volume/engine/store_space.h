@@ -3,7 +3,8 @@
  *
  * Several directories may draw on the same free bytes, and then share a *space*: a file system, a pool or a quota.  A directory's
  * *room* is what it can still take above its *reserve*, the space that it must keep free.  A *slot* is a place for one volume, and
- * -max sets their number.  *Garbage* is the dead bytes that a vacuum would free.  Calls may block. */
+ * -max sets their number.  *Garbage* is the dead bytes that a *vacuum*, a rewrite of a volume, would free.  The *trash* keeps
+ * deleted data for `dfs undo`.  Calls may block. */
 #ifndef DFS_VOLUME_ENGINE_STORE_SPACE_H
 #define DFS_VOLUME_ENGINE_STORE_SPACE_H
 
@@ -18,8 +19,8 @@ struct store;
 uint32_t store_space_of(const struct store *s, uint32_t dir_index);
 /* Returns the id of the file system project whose quota limits the directory, or 0. */
 uint32_t store_project_of(const struct store *s, uint32_t dir_index);
-/* Returns what dfs stores in the directory's space, plus what is free there, including the reserve; 0 if that is unknown.  Any
- * thread. */
+/* Returns the capacity of the directory's space: what dfs stores there plus all that is free, including the reserve; 0 if that is
+ * unknown.  Any thread. */
 uint64_t store_capacity_bytes(struct store *s, uint32_t dir_index);
 /* Returns the bytes that are preallocated in the directory's space and still unwritten.  They count as free.  Any thread. */
 uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index);
@@ -27,9 +28,9 @@ uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index);
 /* How many volumes a directory can still add.  With -max 0, the number of free slots is computed from the room, so a volume that
  * stays small uses none up.  With another -max, all fields are 0. */
 struct auto_slots {
-    uint64_t renewal_bytes; /* until the directory has taken so much more, it has room for a whole volume, and so a free slot */
-    uint32_t renewed;       /* the most volumes that it can add until then */
-    uint32_t assured;       /* those that it can add whatever their sizes */
+    uint64_t renewal_bytes; /* it can take this many more bytes and still have room for a whole volume, and so a free slot */
+    uint32_t renewed;       /* the most volumes that it can add before it has taken renewal_bytes */
+    uint32_t assured;       /* how many volumes it can add whatever their sizes */
 };
 
 /* Returns how many volumes the directory can still add.  Any thread. */
@@ -40,11 +41,11 @@ void store_note_garbage(struct store *s, uint32_t dir_index, uint64_t bytes);
 
 /* The space of a data directory.  Room is counted above the directory's reserve. */
 struct dir_room {
-    uint64_t capacity_bytes; /* store_capacity_bytes() */
+    uint64_t capacity_bytes; /* as from store_capacity_bytes() */
     uint64_t free_bytes;
     uint64_t room_bytes;      /* includes the space of the trash; 0 while the directory rejects writes */
-    uint64_t redundant_bytes; /* taken by retired replicas that are removed when space is needed */
-    uint64_t requested_bytes; /* the room that the leader wants there for a copy, or 0 */
+    uint64_t redundant_bytes; /* the space of retired replicas whose data others have, so that they may be removed */
+    uint64_t requested_bytes; /* the room that the leading master wants here for a new replica, or 0 */
     bool request_keeps_undo;  /* making that room must not erase anything that `dfs undo` could restore */
 };
 
@@ -56,7 +57,7 @@ void store_refresh_space(struct store *s, uint32_t dir_index);
 
 /* The leading master's request that a directory make room for a new replica. */
 struct room_request {
-    const char *uuid; /* of a directory */
+    const char *uuid; /* the id of the directory */
     uint64_t room_bytes;
     bool keeps_undo;
 };
@@ -65,16 +66,17 @@ struct room_request {
 void store_request_room(struct store *s, const struct room_request *requests, size_t count);
 
 struct quarantine_usage {
-    uint64_t bytes, redundant_bytes; /* disk space of all quarantined replicas, and of the redundant ones among them */
+    /* Disk space of all retired but not yet deleted replicas, and of those whose data others have. */
+    uint64_t bytes, redundant_bytes;
 };
 
 /* Records the space of a directory's quarantined (retired, but not yet deleted) replicas, for dir_room and the reports to the
- * masters.  Not on a loop. */
+ * masters.  Not on an event loop. */
 void store_note_quarantine(struct store *s, uint32_t dir_index, struct quarantine_usage usage);
 
-/* Frees the space of dead records by punching holes, like store_punch_holes(), in a volume of S3 or of file systems.  `dfs undo`
- * can restore the dead records of such a volume, so they are punched only if their space `is_needed`.  Otherwise the first call
- * counts the holes that the volume has from earlier runs. */
+/* Frees the space of dead records by punching holes into the data file, in a volume of S3 or of file systems.  `dfs undo` can
+ * restore the dead records of such a volume, so they are punched only if their space `is_needed`.  Otherwise the first call counts
+ * the holes that the volume has from earlier runs. */
 [[nodiscard]] int store_punch_content(struct store *s, uint32_t volume_id, bool is_needed);
 /* Computes the volume's share of garbage like store_vacuum_check().  In a volume of S3 or of file systems, it leaves out what
  * punching holes can free.  Any thread. */

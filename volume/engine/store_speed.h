@@ -9,7 +9,7 @@ struct store;
 
 /* Returns the speed of the disk that has the data directory with that index.  Any thread. */
 enum disk_speed store_disk_speed(struct store *s, uint32_t index);
-/* Returns the latencies of that disk; see disk_monitor_latencies().  Any thread. */
+/* Returns the recent latencies of the same disk, as disk_monitor_latencies() reports them.  Any thread. */
 struct disk_latencies store_disk_latencies(struct store *s, uint32_t index);
 
 #endif

@@ -11,9 +11,9 @@
 
 struct store;
 
-/* Returns a second queue id for the tenant.  It is for reads that cannot keep their client waiting with interim responses: the
- * later pieces of a response, and the reads that a write needs.  These reads alternate with the tenant's new requests, so that
- * neither kind can starve the other. */
+/* Returns a second id under which the tenant queues the reads of requests that have already begun: the later pieces of a response,
+ * and the reads that a write needs.  Their clients cannot be kept waiting with interim (1xx) responses.  These reads alternate with
+ * the tenant's new requests, so that neither kind can starve the other. */
 static inline uint64_t tenant_id_of_begun(uint64_t tenant)
 {
     return tenant + 1;
@@ -21,8 +21,8 @@ static inline uint64_t tenant_id_of_begun(uint64_t tenant)
 
 /* Returns the directory's counters of load by tenant, which live as long as the store.  Any thread. */
 struct tenant_load *store_tenant_load(struct store *s, uint32_t dir_index);
-/* Adds `counts` to the counters of the volume's directory, if the volume is here.  A NULL tenant means the volume's collection.
- * Loop thread. */
+/* Adds `counts` to the tenant's counters in the volume's directory, if the volume is here.  A NULL tenant means the volume's
+ * collection.  Call it on an event loop. */
 void store_count_load(struct store *s, uint32_t volume_id, const char *tenant, const struct tenant_counts *counts, uint64_t now_ms);
 
 /* Makes background work wait for its tenant's turn, and charges the tenant `bytes`.  The tenant gets at least one share of the disk
@@ -33,9 +33,10 @@ void store_wait_for_turn(struct store *s, uint32_t dir_index, const char *tenant
 bool store_has_backlog(struct store *s, uint32_t dir_index);
 
 /* Returns whether a write to the volume, which has waited since began_ms, has come closer to its end since since_ms.  That tells a
- * busy disk from one that hangs.  Loop thread. */
+ * busy disk from one that hangs.  Call it on an event loop. */
 bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t began_ms, uint64_t since_ms);
-/* Returns whether this server has the volume in -journalDir, which keeps the latest writes of journals on an SSD.  Loop thread. */
+/* Returns whether this server has the volume in its optional SSD directory for journals (-journalDir).  Call it on an event
+ * loop. */
 bool store_is_in_journal_dir(struct store *s, uint32_t volume_id);
 
 #endif

@@ -8,14 +8,14 @@
 
 struct volume;
 
-/* A command is embedded in the object that it acts on. Initialize it to zero, and set `run`. By default, the command waits until no
- * write is in flight in the whole directory. */
+/* A command is embedded in the object that it acts on. Initialize it to zero, and set `run`. By default, the command runs only when
+ * no write is in flight in the whole directory. */
 struct writer_cmd {
     struct writer_cmd *next;
-    void (*run)(struct writer_cmd *cmd); /* writer thread; may free the struct */
+    void (*run)(struct writer_cmd *cmd); /* called on the writer thread; it may free the command */
     /* If set, the command waits only for the writes of this volume, which must live until the command runs. */
     struct volume *volume;
-    bool at_once;                        /* run without waiting */
+    bool at_once;                        /* run the command at once, without waiting for any writes in flight */
 };
 
 #endif

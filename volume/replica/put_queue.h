@@ -27,7 +27,7 @@ struct queued_put {
 
     /* private */
     struct put_queue *queue; /* the queue that counts the put, or NULL */
-    uint64_t era;            /* the value of the queue's counter `era` at the put's start; only puts with the current value are waited for */
+    uint64_t era; /* the value of the queue's counter `era` at the put's start; only puts with the current value are waited for */
     STAILQ_ENTRY(queued_put) link;
     struct loop_msg msg;
     void (*go_on)(struct replicated_write *w);

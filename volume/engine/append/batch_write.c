@@ -1,4 +1,5 @@
-/* Writes the records of a batch to the end of the .dat, through the page cache or with direct I/O. Writer thread.
+/* Writes the records of a batch to the end of the volume's data file (.dat), through the page cache or with direct I/O. The code
+ * runs on the *writer*, the one thread that appends to the volumes of a data directory.
  *
  * A batch is a group of writes to one volume whose offsets are assigned already (append_queue.h). This file treats it as one stream
  * of bytes: the head, the staged body and the trailer of each record in order. The writer calls append_batch_write() repeatedly.
@@ -103,8 +104,8 @@ static int copy_next(void *batch, char *to, size_t n)
 
 /* ---- through the cache ---- */
 
-/* Writes the next bytes with one system call, up to `end` or the next multiple of APPEND_CALL_BYTES in the file. There is only one
- * bounce buffer, so the call also ends after a part that was read from a staging file. */
+/* Writes the next bytes with one system call, up to `end` or the next multiple of APPEND_CALL_BYTES in the file. Bytes from a
+ * staging file pass through a single buffer (`bounce`), so the call also ends after such a part. */
 static int write_call(struct append_batch *b, uint64_t end)
 {
     char *bounce = append_queue_bounce(b->queue);
@@ -162,8 +163,8 @@ static bool is_mostly_large(const struct append_batch *b)
     return b->large_bytes > (b->end_pos - b->start_pos) / 2;
 }
 
-/* Returns the kind of the batch's large records. Each kind has its own allowance of bytes that may go through the page cache, its
- * *credit* (cache/write_cache.h). */
+/* Returns the kind of the batch's large records, such as blobs or S3 data. Each kind has its own allowance of bytes that may go
+ * through the page cache, its *credit* (cache/write_cache.h). */
 static enum write_cache_kind cache_kind(const struct append_batch *b)
 {
     enum collection_role role = volume_role(b->volume);
@@ -246,7 +247,7 @@ static int write_direct(struct append_batch *b, bool *waits)
 /* Prepares the first turn of a batch: checks the .dat, reserves memory and disk space, and chooses the route.
  *
  * The check is needed because another process may have truncated the file, and a write past its end would extend it again and hide
- * the loss. An overwritten superblock is detected by the check after the flush, or here if there will be no flush. Memory for the
+ * the loss. An overwritten file header is detected by the check after the flush, or here if there will be no flush. Memory for the
  * index entries is reserved now, because a record without its entry would be lost at the next start. */
 static int begin_writing(struct append_batch *b)
 {
@@ -256,7 +257,8 @@ static int begin_writing(struct append_batch *b)
         return DFS_EUNAVAILABLE;
     if ((atomic_load_explicit(&b->volume->no_write, memory_order_relaxed) & VOLUME_PROTECTED) != 0)
         return DFS_EREADONLY;
-    /* The file cache closes files when descriptors are short. Reopen the .dat now, while a failure leaves nothing to undo. */
+    /* The cache of open files closes files when descriptors are short. Reopen the .dat now, while a failure leaves nothing to
+     * undo. */
     rc = file_cache_reopen(b->gen->fd);
     if (rc == 0)
         rc = volume_index_reserve(b->volume, b->count_ahead + b->count);
@@ -272,7 +274,7 @@ static int begin_writing(struct append_batch *b)
     b->route = APPEND_CACHED;
     if (goes_direct(b, kind) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
         b->route = APPEND_DIRECT;
-        b->sync |= b->paced; /* a direct write may end within a record, so do not rely on a background flush */
+        b->sync |= b->paced; /* flush before acknowledging: a background flush could catch a direct write mid-record */
     }
     return 0;
 }
@@ -304,7 +306,7 @@ static int write_turn(struct append_batch *b, bool *waits)
  * for a direct write. */
 bool append_batch_write(struct append_batch *b)
 {
-    /* The time that the batch took to write includes the gaps between the turns of a run, because the disk keeps writing then. */
+    /* The batch's write time includes the gaps between the turns of a run, because the disk keeps writing during them. */
     uint64_t began_ns = b->route == APPEND_DIRECT ? b->turn_end_ns : clock_mono_ns();
     bool waits = false;
 

@@ -21,13 +21,14 @@
 #define PIECES_MAX 8u
 #define PIECE_BYTES ((size_t)1 << 20)
 #define HUGE_PAGE_BYTES ((size_t)2 << 20)
-/* The buffers of the pieces take at most this fraction (1/n) of the option -dirtyMB, and of the directory's share of -poolMB. */
+/* The buffers of the pieces take at most this fraction (1/n) of the limit on dirty pages (-dirtyMB), and of the directory's share
+ * of the memory budget (-poolMB). */
 #define PIECES_PART 4u
 
 struct direct_piece {
     struct direct *direct;
     struct direct_run *run;
-    struct direct_piece *next; /* in its run, or among the free ones */
+    struct direct_piece *next; /* the next piece in its run, or in the list of free pieces */
     uint64_t pos;
     size_t bytes; /* 0 = this piece only extends the file to the end of the run */
     int rc;
@@ -40,9 +41,9 @@ struct direct {
     struct disk_location *loc;
     void (*on_landed)(struct direct_run *run);
     struct work_pool *threads;
-    char *memory; /* of all pieces */
-    uint32_t depth; /* the number of pieces in use */
-    uint32_t block_bytes; /* 0 = not queried yet */
+    char *memory; /* the buffers of all pieces, in one allocation */
+    uint32_t depth; /* how many elements of `pieces` have a buffer, and so may be in flight */
+    uint32_t block_bytes; /* the alignment that direct I/O needs here; 0 = not queried yet */
     bool unsupported;     /* direct I/O is not possible here, and is not tried again */
     uint64_t bytes_under_way;
     struct direct_piece *free, pieces[PIECES_MAX];
@@ -102,8 +103,8 @@ static void note_unsupported(struct direct *d, int rc)
     log_info("'%s' does not support direct I/O: large files go through the page cache", d->loc->dir_as_given);
 }
 
-/* Allocates the buffers, in huge pages if possible, and starts the threads. With huge pages a piece is one segment of one request.
- * With small pages it is 256 segments, more than many devices accept per request. */
+/* Allocates the buffers, in huge pages if possible, and starts the threads. In huge pages a piece is contiguous in physical memory.
+ * In small pages it has 256 segments, more than many devices accept in one request. */
 static int start_threads(struct direct *d)
 {
     if (d->memory == NULL) {
@@ -126,10 +127,11 @@ bool direct_begin(struct direct *d, struct direct_run *run, struct volume_gen *g
                     PIECES_MAX * PIECES_PART);
         d->unsupported = true;
     }
-    /* Refuse if direct I/O is unsupported or paused, or if an in-place vacuum is still filling this file through the cache. */
+    /* Refuse if direct I/O is unsupported or paused, or if a compaction is still copying records into this file through the
+     * cache. */
     if (d->unsupported || atomic_load(&g->volume->appends.direct_pauses) > 0 || deferred_is_unfinished(g->deferred))
         return false;
-    if (file_cache_is_handle(g->fd)) /* a handle means that descriptors are short, and the file cache must see every write */
+    if (file_cache_is_handle(g->fd)) /* descriptors are short, so the cache of open files must see every write */
         return false;
     if (d->block_bytes == 0)
         rc = disk_direct_block(g->fd, &d->block_bytes);
@@ -236,7 +238,8 @@ int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*
     run->sent_pos += bytes;
     d->bytes_under_way += bytes;
     p->cmd = (struct writer_cmd){.run = on_piece_back, .at_once = true};
-    p->work = (struct work){.run = write_piece, .privileged = true}; /* any thread of the pool may run it */
+    /* Privileged, so that even the pool's reserved threads run it. */
+    p->work = (struct work){.run = write_piece, .privileged = true};
     if (may_block && bytes == run->end_pos - run->start_pos)
         write_piece(&p->work);
     else
@@ -246,7 +249,7 @@ int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*
 
 /* ---- other writers of the file ---- */
 
-/* Counts one more pause of the volume's direct writes. This runs as a command for the volume, so no batch is in flight. */
+/* Counts one more pause of the volume's direct writes. The writer runs this only when the volume has no write in flight. */
 static int count_pause(struct volume *v, void *)
 {
     atomic_fetch_add(&v->appends.direct_pauses, 1);

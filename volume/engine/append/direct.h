@@ -1,4 +1,4 @@
-/* Concurrent writes that bypass the page cache (O_DIRECT).
+/* Writes large records to a volume's data file (.dat) with several concurrent writes that bypass the page cache (O_DIRECT).
  *
  * A device needs memory that is aligned like the file offset, and a record's offset is unknown while its body arrives. The data
  * directory's writer thread therefore copies a *run* of whole blocks, *piece* by piece, into its own buffers, and a pool of threads
@@ -9,7 +9,7 @@
  * folio (a group of cached pages) that overlaps the run. The kernel drops the folio when the piece completes, unless it is dirty:
  * then its old bytes would overwrite the new ones.
  *
- * Each data directory has one struct direct. Writer thread, unless noted otherwise. Internal to the engine. */
+ * Each data directory has one struct direct. Call these functions on its writer thread, unless noted. Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_DIRECT_H
 #define DFS_VOLUME_ENGINE_APPEND_DIRECT_H
 
@@ -29,7 +29,7 @@ struct direct_run {
     uint64_t start_pos, end_pos;
     uint64_t landed_pos, sent_pos;     /* bytes before landed_pos are complete; bytes before sent_pos are submitted */
     int rc;                            /* the error of the first piece that failed, or 0 */
-    bool grows_first;                  /* the file has yet to be extended */
+    bool grows_first;                  /* the file must be extended to end_pos before the first piece is written */
     struct direct_piece *first, *last; /* pieces in flight */
 };
 

@@ -15,14 +15,15 @@
  * writer comes, only that time is lost. */
 #define PAUSE_PART       4u
 #define PAUSE_MAX_NS     (10 * NS_PER_MS)
-/* The disk is assumed to write 250 MB/s, as a small array does. */
+/* The assumed time to write one byte: 250 MB/s, as for a small array of hard disks. */
 #define DISK_NS_PER_BYTE 4u
 /* How long after a flush the writers that it answered are expected to send their next writes.  Replicas end their flushes at
  * different times, so a writer may need much longer than a pause.  A write that comes even later is taken to be unrelated. */
 #define EXPECTED_FOR_NS  NS_PER_S
 
-/* How long a written batch may wait.  A small write is promised a delay of at most 10 ms, which includes waking the writer thread.
- * A large round of this length spends about a tenth of its time on the flush, so a longer one would gain little. */
+/* How long a written batch may wait for its flush.  A small write is promised a delay of at most 10 ms, which includes waking the
+ * thread that flushes.  A large round of this length spends about a tenth of its time on the flush, so a longer one gains
+ * little. */
 static const uint64_t wait_max_ns[ROUND_KINDS] = {[ROUND_SMALL] = 8 * NS_PER_MS, [ROUND_LARGE] = 250 * NS_PER_MS};
 
 static enum round_kind kind_of(const struct needle_write *w)
@@ -181,7 +182,7 @@ static bool joins(const struct append_batch *b, enum round_kind kind)
     return b->round.kind == kind || (kind == ROUND_LARGE && is_waiting(first) && first->round.kind == kind);
 }
 
-/* The sum of the members of one kind that wait for a flush. */
+/* The totals of the members of one kind that wait for a flush. */
 struct round {
     uint32_t writes;
     uint64_t bytes;

@@ -41,14 +41,14 @@ enum round_kind {
     ROUND_KINDS,
 };
 
-/* The state of a batch that takes part in rounds, a *member*; initially zero.  Either all batches of a volume are members, or
+/* A batch's state in the rounds; initially zero.  A batch that takes part is a *member*.  In one volume, all batches are or
  * none. */
 struct round_member {
     bool is_member;
     enum round_kind kind;
     bool pauses_writes;          /* large writes pause while this batch is flushed, because its flush ends a large round */
-    uint64_t began_ns, wrote_ns; /* when its first and its last part were written */
-    uint64_t deadline_ns;        /* when its flush begins at the latest; 0 = it takes no further writes */
+    uint64_t began_ns, wrote_ns; /* when the writing of its first and of its last merged batch ended */
+    uint64_t deadline_ns;        /* when its flush begins at the latest; 0 = the flush is due, and takes no further writes */
     uint64_t flush_ns;           /* when its flush began */
     struct append_batch *next;
 };
@@ -63,7 +63,7 @@ struct round_writers {
 struct flush_rounds {
     struct append_batch *members;
     struct round_writers writers[ROUND_KINDS];
-    uint32_t pausing_flushes; /* running flushes during which large writes pause */
+    uint32_t pausing_flushes; /* the number of running flushes during which large writes pause */
 };
 
 /* ---- writers ---- */
@@ -87,7 +87,7 @@ bool flush_round_admits(const struct append_batch *first, uint64_t now_ns);
 void flush_round_close(struct append_batch *first);
 /* Reports that the flush of b has ended, successfully or not.  The writers of b are expected back from now on. */
 void flush_round_flushed(struct flush_rounds *r, const struct append_batch *b, uint64_t now_ns);
-/* Ends the membership of b. */
+/* Takes b out of the rounds, after which it may be freed or reused. */
 void flush_round_remove(struct flush_rounds *r, struct append_batch *b);
 
 /* ---- the end of a round ---- */

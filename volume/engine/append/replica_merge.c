@@ -23,7 +23,8 @@
 #include "volume/engine/records/stub_table.h"
 #include "volume/engine/replica/replica_view.h"
 
-/* The most versions that are passed to the writer at once. Clients' writes queue behind them. */
+/* The most versions in one part, which are passed to the writer at once. It is limited because clients' writes queue behind
+ * them. */
 #define PART_VERSIONS APPEND_BATCH_RECORDS_MAX
 /* The most rounds for one part. The second round handles versions that needed a lookup; further rounds handle concurrent
  * changes. */
@@ -78,7 +79,7 @@ static void prepare(struct merge *g, struct merged *m, struct replica_version *v
         .fid = {.volume_id = g->volume->id, .key = v->key},
         .is_delete = v->record.n == 0,
         .append_at_ns = max_u64(g->version == NEEDLE_V3 ? v->time_ns : 0, TOMBSTONE_TIME_MIN_NS),
-        .durability = DURABILITY_GROUP, /* flush first: after a crash, a torn record in the index would count as complete */
+        .durability = DURABILITY_GROUP, /* flush before indexing, or after a crash a torn record could count as complete */
         .privileged = true,
         .reserve.kind = g->call.terms.has_shard_set ? CLAIM_CODED : CLAIM_NONE,
         .merged = m,
@@ -123,7 +124,7 @@ static bool data_verify(const struct volume_gen *gen, uint64_t pos, const struct
 }
 
 /* Verifies the local record that the writer asked about, and notes the result in m. The result names the record's offset and the
- * revision of the .dat, so the writer can tell whether it still applies. */
+ * revision of the data file, so the writer can tell whether it still applies. */
 static int look_at_old(const struct replica_view *view, struct merged *m)
 {
     const struct needle_old *old = &m->write.old;
@@ -132,7 +133,7 @@ static int look_at_old(const struct replica_view *view, struct merged *m)
     char *buf;
 
     if (old->revision != view->gen->revision)
-        return 0; /* a vacuum has replaced the .dat since; the writer will ask again with the new offset */
+        return 0; /* a compaction has replaced the data file; the writer will ask again with the new offset */
     static_assert(CHUNK_BYTES >= NEEDLE_TRAILER_MAX, "one buffer serves for both");
     buf = malloc(CHUNK_BYTES);
     if (buf == NULL)

@@ -35,7 +35,8 @@ static uint64_t time_here(const struct needle_write *w)
 
     if (!w->old.live || !has_times(w))
         return key_table_get(&state->recent, w->fid.key);
-    /* Treat a time after the replica's newest as unknown. No checksum covers the time, and a corrupt one must not win forever. */
+    /* A time later than any that this replica has stored is corrupt, and counts as unknown. Otherwise its record would win
+     * forever. */
     return w->old.append_at_ns <= state->kept.newest_ns ? w->old.append_at_ns : 0;
 }
 
@@ -103,7 +104,7 @@ static int decide_write(struct needle_write *w, const struct rollback_log *rollb
 /* ---- versions from a peer ---- */
 
 /* Returns whether the local version, whose time is here_ns, loses to any version from the peer. During a backfill, all local
- * versions up to the merge's yields_ns do. */
+ * versions up to the time yields_ns do, which the caller of the merge has set. */
 static bool is_superseded(const struct needle_write *w, uint64_t here_ns)
 {
     uint64_t yields_ns = w->merged->call->terms.yields_ns;

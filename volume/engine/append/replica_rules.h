@@ -20,13 +20,14 @@
 #include "volume/engine/needle_io.h"
 #include "volume/engine/store_replica.h"
 
-/* The earliest time that a tombstone can have: a record with neither a body nor a time looks like a torn write. */
+/* The earliest time that a tombstone can have. It is not 0, because a record with neither a body nor a time looks like a torn
+ * write. */
 #define TOMBSTONE_TIME_MIN_NS 1u
 
 /* What the writes of one call of store_replica_merge() share. */
 struct merge_call {
     struct merge_terms terms;
-    uint32_t pending; /* writes that the writer has not completed yet */
+    uint32_t pending; /* the number of writes that the writer thread has not completed yet */
     sem_t completed; /* posted when none is pending any more */
 };
 
@@ -39,8 +40,8 @@ struct merged {
     bool intact; /* the peer's record matches its checksum */
 
     /* What the writer asks the caller to look up: verify the record write.old if that is live, and otherwise find a tombstone of
-     * the key after after_ns. recent_drops is how often the table of recent tombstones had lost entries at that moment. If that
-     * number has changed since, the search must be repeated. */
+     * the key after after_ns. recent_drops is how often the volume's in-memory table of recent tombstones had lost entries when the
+     * writer asked. If that number has changed since, the search must be repeated. */
     uint64_t after_ns, recent_drops;
     /* The results of the caller's lookup, which the writer reads when the write is submitted again. */
     bool looked_for_tombstone, looked_at_old, old_intact;
@@ -63,11 +64,11 @@ int replica_rules_admit(const struct needle_write *w);
 int replica_rules_decide(struct needle_write *w, const struct rollback_log *rollbacks);
 /* Returns the time that a new write's timestamp must exceed so that this replica does not reject the write as too old. */
 uint64_t replica_rules_time_to_pass(const struct volume *v);
-/* Updates the digest state and the rollback log for w, which was stored as `n`, whether or not the volume is in a replica set. Call
- * it before the map changes. */
+/* Updates the digest and the log of replaced versions (rollback_log.h) for w, which was stored as `n`, whether or not the volume is
+ * in a replica set. Call it before the volume's index changes. */
 void replica_rules_stored(const struct needle_write *w, const struct needle *n, struct rollback_log *rollbacks);
 
-/* Returns whether time_ns is one of the timestamps with which the failed write that u undoes was sent. */
+/* Returns whether u, which undoes a failed write, lists time_ns among the timestamps with which that write was sent. */
 bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns);
 
 #endif

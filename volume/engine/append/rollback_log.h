@@ -14,18 +14,18 @@
 
 /* One stored write, and the version that it replaced. */
 struct rollback_entry {
-    uint64_t era; /* identifies the volume, and changes when it is reopened or refilled, so that older entries no longer match */
+    uint64_t era; /* identifies the volume; changes when it is reopened or filled again, so that older entries no longer match */
     uint64_t key, time_ns;
-    uint64_t old_ns; /* time of the previous version, live or not; 0 = unknown */
+    uint64_t old_ns; /* the time of the replaced version, which may be a delete; 0 = unknown */
     uint32_t old_checksum;
     bool old_live;
     bool merged; /* repair copied this version from another replica; a write with the same time can then not be rolled back */
 };
 
-/* A zeroed log is empty. */
+/* The log. A zeroed struct is an empty log. */
 struct rollback_log {
     struct rollback_entry *entries;
-    uint64_t count; /* ever added */
+    uint64_t count; /* the number of entries ever added, including those that were overwritten */
 };
 
 /* Adds an entry, in place of the oldest if the log is full. Drops the entry if memory runs out. */

@@ -1,15 +1,15 @@
 /* A fair queue (net/load/fair_queue.h) in front of the disk of a data directory.
  *
- * A request takes a *turn* before it uses the disk.  The queue admits only a limited cost at a time, so the other requests wait
- * here, and not in the device.  Here each *tenant*, such as a bucket or a collection, gets an equal share.  A turn has these
- * states:
+ * A request takes a *turn* before it uses the disk.  The queue admits only a limited *cost* (disk work) at a time, so the other
+ * requests wait here, and not in the device.  Here each *tenant*, such as a bucket or a collection, gets an equal share.  A turn
+ * has these states:
  *
  *   disk_queue_enter() -> waiting -> start() -> running -> disk_queue_leave() or disk_queue_abandon()
  *                            '-> disk_queue_cancel()
  *
- * Each directory has one queue for uncached reads, and one for each class of uploads (the lanes of cache/writeback.h).  So writes
- * that hang, or that wait for a silent replica, cannot hold up the other classes.  volume/DESIGN.md has the rules.  Times are those
- * of clock_mono_ms().  Any thread. */
+ * Each directory has one queue for uncached reads, and one for each class of uploads: small, large and replicated.  So writes that
+ * hang, or that wait for a silent replica, cannot hold up the other classes.  volume/DESIGN.md has the rules.  Times are those of
+ * clock_mono_ms().  Any thread. */
 #ifndef DFS_VOLUME_ENGINE_BASE_DISK_QUEUE_H
 #define DFS_VOLUME_ENGINE_BASE_DISK_QUEUE_H
 
@@ -17,7 +17,7 @@
 
 #include "net/load/fair_queue.h"
 
-/* A request's turn at the disk.  Its owner zeroes it, and sets `start` and the public fields of the ticket. */
+/* A request's turn at the disk.  Its owner zeroes it, and sets `start` and the public fields of `ticket`, such as the tenant. */
 struct disk_turn {
     struct fair_ticket ticket;
     /* Called when the wait has ended.  It runs on any thread under the queue's lock, so it must only hand the request on. */
@@ -33,7 +33,7 @@ struct disk_queue {
     bool is_draining;
     uint64_t served_ms;    /* when a turn last ended */
     uint64_t saturated_ms; /* when a turn last ended while others waited, which shows that the disk is busy and not hanging */
-    uint64_t slowest_ms;   /* the longest service among the last few turns */
+    uint64_t slowest_ms;   /* the longest time from start to end among the last few turns */
 };
 
 /* Initializes the queue, which must not move afterwards. */
@@ -60,7 +60,7 @@ void disk_queue_pass(struct disk_queue *q, uint64_t tenant, uint64_t cost, uint3
 /* Returns whether the turn is making progress: the disk has served somebody since since_ms, and this turn does not take far longer
  * than the others. */
 bool disk_queue_is_moving(struct disk_queue *q, const struct disk_turn *turn, uint64_t since_ms);
-/* Returns the longest service time among the last few turns, if the disk has served somebody since since_ms while others waited.
+/* Returns the longest time that one of the last few turns took, if the disk has served somebody since since_ms while others waited.
  * Otherwise returns 0. */
 uint64_t disk_queue_saturated_service_ms(struct disk_queue *q, uint64_t since_ms);
 /* Returns the number of turns that wait. */

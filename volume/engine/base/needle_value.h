@@ -11,13 +11,13 @@
 enum needle_map_kind { NEEDLE_MAP_MEMORY, NEEDLE_MAP_LEVELDB };
 
 struct needle_value {
-    struct needle_offset offset; /* where the key's record is in the .dat; for a deleted key, where its last record is */
+    struct needle_offset offset; /* where the key's record is in the data file; for a deleted key, its last record */
     uint32_t size;               /* body size of that record */
     bool deleted;
 };
 
-/* While a reader has entered this section, the disk blocks of the record that it found are not freed, even if the record is deleted
- * (base/read_section.h). A zeroed section is not entered. */
+/* A reader's protection of a record that it has looked up. While the section is entered, the record's disk blocks are not freed,
+ * even if it is deleted (base/read_section.h). A zeroed section is not entered. */
 struct read_section {
     atomic_uint *count;
 };

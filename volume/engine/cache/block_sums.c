@@ -19,7 +19,7 @@
 #define LINE_BYTES      64
 /* To make room for one new entry, eviction spares at most this many entries that were used recently. */
 #define CHANCES_MAX     64u
-/* 2^64 divided by the golden ratio. */
+/* The multiplier of the hash function: 2^64 divided by the golden ratio. */
 #define HASH_MULTIPLIER 0x9e3779b97f4a7c15u
 
 struct block_sums {
@@ -30,7 +30,7 @@ struct block_sums {
     atomic_bool is_used; /* a lookup has found this entry since eviction last spared it */
 
     /* protected by the cache's lock */
-    struct file_sums *file; /* NULL until it is cached */
+    struct file_sums *file; /* the data file that has the record; NULL until the sums are cached */
     uint64_t pos;
     LIST_ENTRY(block_sums) in_bucket, in_file;
     TAILQ_ENTRY(block_sums) in_order;
@@ -42,11 +42,11 @@ LIST_HEAD(bucket, block_sums);
 
 static struct {
     pthread_mutex_t lock;           /* guards the cache; its holder may take a stripe's lock, and no other */
-    TAILQ_HEAD(, block_sums) order; /* eviction begins with the first */
+    TAILQ_HEAD(, block_sums) order; /* all entries; eviction begins with the first */
     uint64_t memory_bytes;
 } cache = {.lock = PTHREAD_MUTEX_INITIALIZER, .order = TAILQ_HEAD_INITIALIZER(cache.order)};
 static struct bucket buckets[1u << BUCKET_BITS];
-/* A bucket changes under both the cache's lock and that of its stripe, so either one allows a lookup. */
+/* The locks of the stripes.  A bucket changes under both the cache's lock and its stripe's, so either one allows a lookup. */
 static struct {
     alignas(LINE_BYTES) pthread_mutex_t lock;
 } stripes[STRIPES] = {[0 ... STRIPES - 1].lock = PTHREAD_MUTEX_INITIALIZER};

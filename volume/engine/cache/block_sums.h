@@ -22,7 +22,7 @@
 /* A CRC in progress, which also notes its value at the end of each block.  A zeroed struct has seen no data.  One thread at a
  * time. */
 struct running_crc {
-    uint32_t crc; /* unmasked CRC-32C of all bytes so far */
+    uint32_t crc; /* the plain CRC-32C of all bytes so far, without the mask that records store */
     uint64_t bytes;
 
     /* private */
@@ -37,7 +37,7 @@ void running_crc_release(struct running_crc *c);
 
 /* ---- verifying ---- */
 
-/* The sums of one record.  They are immutable and reference-counted. */
+/* The *sums* of one record: its CRC at the end of each block.  They are immutable and reference-counted. */
 struct block_sums;
 
 /* Returns the sums of the data that c has seen, or NULL if memory is exhausted. */
@@ -58,7 +58,8 @@ bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes dat
 
 /* ---- the cache ---- */
 
-/* The cached sums of one file, by the position of their records.  A zeroed struct has none.  It must not move. */
+/* The cached sums of one data file, by the position of their records.  A zeroed struct has none.  It must not be moved in
+ * memory. */
 struct file_sums {
     LIST_HEAD(, block_sums) list; /* private, as is memory_bytes */
     uint64_t memory_bytes;

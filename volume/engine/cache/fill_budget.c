@@ -9,7 +9,7 @@
  * which each data directory has one. */
 #define CPU_PART        16u
 #define WRITER_PART     2u
-/* No byte is charged more than this, so that one stall of a virtual CPU cannot spend the budget. */
+/* The most CPU time that is charged for one byte, so that one stall of a virtual CPU cannot spend the budget. */
 #define NS_PER_BYTE_MAX 4u
 #define DEBT_ALLOWED_NS (FILL_BUDGET_FIRST_BYTES * NS_PER_BYTE_MAX)
 /* The cap on the debt. Writes that cannot bypass the cache are charged even when the budget is spent. Without a cap, their debt

@@ -11,7 +11,7 @@
 
 #include <stdint.h>
 
-/* So many bytes fit into an unused budget, whatever they cost. */
+/* An unused budget allows at least this many bytes to be cached, whatever they cost. */
 #define FILL_BUDGET_FIRST_BYTES ((uint64_t)16 << 20)
 /* After a write has found the budget spent, fill_budget_allows_write() returns false for this long, because caching a small
  * part of the writes would help no reader. */

@@ -1,9 +1,9 @@
-/* Caches the headers of records (header_cache.h) in a direct-mapped table, with one entry for each *block* of 256 KB of the .dat.
- * An entry is one word, so that a reader never sees half of it:
+/* Caches the headers of records (header_cache.h) in a direct-mapped table, with one entry for each *block* of 256 KB of a volume's
+ * data file. An entry is one word, so that a reader never sees half of it:
  *
- *   bits 63..32  the cookie
+ *   bits 63..32  the cookie, which is the random part of the file id
  *   bits 31..16  the offset of the record within its block, in units of 8 bytes, plus 1; an empty entry has 0
- *   bits 15..0   the bytes of the body that are not data */
+ *   bits 15..0   the bytes of the record's body that are not data, such as its name */
 #include "volume/engine/cache/header_cache.h"
 
 #include <stdlib.h>

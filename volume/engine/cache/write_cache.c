@@ -19,9 +19,9 @@
 /* Reads can raise the credit to this many bursts.  After the reads stop, writes keep using the cache until that credit is spent. */
 #define READ_BURSTS 8u
 #define REREADS_SAVED_MAX 4u /* the credit of cold reads is at most what this many second reads earn */
-/* Writes without credit leave this fraction (1/n) of the available memory free. */
+/* Writes without credit may still fill unused memory, but leave this fraction (1/n) of the available memory free. */
 #define RESERVE_PART 4u
-/* Data that has bypassed the cache in so many reads is loaded by the next one, even beyond the budget. */
+/* Data that has bypassed the cache in this many reads is loaded by the next read, even beyond the budget. */
 #define BYPASSES_MAX 3u
 
 void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count)
@@ -83,7 +83,7 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_k
     /* The write must also fit the budget of CPU time, unless it is a user's blob on a disk that seeks.  Nothing tells whether such
      * a blob will be read, and each read that misses the cache would cost a seek. */
     takes = takes && ((kind == CACHE_BLOB && seeks) || fill_budget_allows_write(&c->budget, now_ms));
-    if (takes) /* estimate the free memory until the kernel is asked again */
+    if (takes) /* keep the estimate of free memory current until the kernel is asked again */
         c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
     atomic_fetch_add(&c->written_bytes, bytes);
     pthread_mutex_unlock(&c->lock);
@@ -182,7 +182,7 @@ bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes
     bool takes = true;
 
     pthread_mutex_lock(&c->lock);
-    c->read_ms = max_u64(c->read_ms, now_ms); /* another thread may have overtaken this one */
+    c->read_ms = max_u64(c->read_ms, now_ms); /* never go back: another thread may have passed a later time */
     uint32_t tick = (uint32_t)c->read_ms | 1;
     uint64_t seen = take_slot(c->read[set_of(hash)], hash);
     uint32_t bypasses = seen % 2 == 0 ? (uint32_t)(seen & TICK_MASK) / 2 : 0;

@@ -20,11 +20,11 @@
 #include "volume/engine/cache/fill_budget.h"
 
 #define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* the most credit that time alone can earn */
-/* The size of two set-associative tables: that of written records, and that of cold reads.  With only one way, two records that are
- * read in turn could keep each other out of the cache for ever. */
+/* The size of two set-associative hash tables: that of recently written records, and that of cold reads.  With only one way (slot
+ * per set), two records that are read in turn could keep each other out of the cache for ever. */
 #define WRITE_CACHE_SETS 4096u
 #define WRITE_CACHE_WAYS 4u
-/* The second cold read of some data earns this multiple of its length, as credit for first reads. */
+/* The second cold read of some data earns this multiple of its length as credit, with which first reads may use the cache. */
 #define WRITE_CACHE_REREAD_EARNS 8u
 /* How long the credit of cold reads lasts, and how long data counts as still being loaded into the cache. */
 #define WRITE_CACHE_RECENT_MS 2000u
@@ -34,7 +34,7 @@ enum write_cache_kind {
     CACHE_BLOB, /* users' blobs; only these may fill unused memory without credit */
     CACHE_S3,
     CACHE_FS,
-    /* Data of S3 or a file system from another replica; it is read at that replica, so only reads earn it credit. */
+    /* S3 or file data that another replica has sent.  Its readers usually ask that replica, so only reads earn this kind credit. */
     CACHE_FROM_PEER,
     CACHE_COLD_READ,
     CACHE_KIND_COUNT,
@@ -42,7 +42,7 @@ enum write_cache_kind {
 
 /* All fields are private. */
 struct write_cache {
-    pthread_mutex_t lock; /* never held together with another lock, and never taken on a loop */
+    pthread_mutex_t lock; /* never held together with another lock, and never taken on an event loop */
     const char *root;
     struct memory_room memory;
     uint64_t memory_until_ms;
@@ -59,15 +59,17 @@ struct write_cache {
     _Atomic uint64_t written[WRITE_CACHE_SETS][WRITE_CACHE_WAYS], read[WRITE_CACHE_SETS][WRITE_CACHE_WAYS];
 };
 
-/* Initializes c, which must be zeroed.  root is borrowed, and is passed to memory_room() and cgroup_usable_millicpus(). */
+/* Initializes the zeroed c.  `root` is the prefix of the paths /proc and /sys, for the limits on memory and CPU, and must outlive
+ * c. */
 void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count);
 void write_cache_release(struct write_cache *c);
 
 /* Returns whether `bytes` of large records should be written through the cache, and spends their credit either way.  If the disk
  * `seeks`, the budget of CPU time does not apply to CACHE_BLOB. */
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, bool seeks, uint64_t now_ms);
-/* Returns whether a cold read should go through the cache.  The second read of the data does, and so do those that follow while the
- * data is being loaded.  Data that is absent again later counts as new.  `hash` identifies the data's volume and offset. */
+/* Returns whether a cold read should go through the cache.  The second read of the data does, and so do those that follow while it
+ * is being loaded.  Data that was evicted counts as new.  `hash` identifies the data's volume and offset; `seeks`: the disk is
+ * slow. */
 bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, bool seeks, uint64_t now_ms);
 /* Reports the CPU time that writing `bytes` of large records through the cache has taken. */
 void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms);

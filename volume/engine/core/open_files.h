@@ -1,8 +1,8 @@
 /* Shares the process's limit on open files between its volumes and its clients.  Any thread.
  *
- * A volume normally keeps its .dat and .idx open.  When descriptors are short, further volumes get *handles* of the file cache
- * instead (net/sys/file_cache.h), which closes and reopens their files as needed.  A leveldb map keeps files open that the cache
- * cannot close, so with that index the limit on open files also limits the number of volumes. */
+ * A volume normally keeps its data file and its index open.  When descriptors are short, further volumes get *handles* of the file
+ * cache instead (net/sys/file_cache.h), which closes and reopens their files as needed.  An index in leveldb keeps files open that
+ * the cache cannot close, so with such indexes the limit on open files also limits the number of volumes. */
 #ifndef DFS_VOLUME_ENGINE_CORE_OPEN_FILES_H
 #define DFS_VOLUME_ENGINE_CORE_OPEN_FILES_H
 
@@ -15,8 +15,8 @@ struct open_files {
     uint64_t limit;       /* the process's limit on open files */
     uint64_t volumes;     /* the number of volumes in all directories */
     uint64_t volumes_max; /* with this many volumes, no further one is created; UINT32_MAX without leveldb */
-    bool is_tight;        /* the volumes need half of the limit */
-    bool is_critical;     /* the volumes have leveldb maps, and leave too few descriptors for clients */
+    bool is_tight;        /* the volumes need at least half of the limit */
+    bool is_critical;     /* the volumes have indexes in leveldb, and leave too few descriptors for clients */
     uint64_t advised;     /* the limit to recommend to the operator, which leaves room for more volumes */
 };
 
@@ -27,8 +27,8 @@ struct open_files open_files_of(struct store *s);
 void open_files_cache_if_short(struct volume_gen *g);
 /* Returns whether the volume's present files are handles of the file cache.  Does not block. */
 bool open_files_are_cached(struct store *s, uint32_t volume_id);
-/* If descriptors are short, replaces *fd by a handle of the file cache.  *fd is a shard file that no other thread uses yet.  May
- * block. */
+/* If descriptors are short, replaces *fd by a handle of the file cache.  *fd is the file of an erasure-coding shard, which no other
+ * thread uses yet.  May block. */
 void open_files_cache_shard_if_short(const char *path, int *fd);
 /* Returns whether a starting server may open another volume and still have descriptors for requests.  May block. */
 bool open_files_admit_volume(struct store *s, const char *dir);

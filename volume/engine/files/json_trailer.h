@@ -20,8 +20,8 @@
 
 enum json_integrity {
     JSON_UNVERIFIED, /* the file has no trailer */
-    JSON_EDITED,     /* the trailer does not match, and not because of a single bit */
-    JSON_CORRECTED,  /* one bit was flipped */
+    JSON_EDITED,     /* the trailer does not match, and no single flipped bit explains that */
+    JSON_CORRECTED,  /* one bit was flipped, and has been corrected */
     JSON_INTACT,
 };
 

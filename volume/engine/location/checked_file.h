@@ -13,17 +13,18 @@
 
 struct store;
 
-/* Reads the file like disk_read_file(), with its errors, and corrects one flipped bit in a file of up to 4 KiB.  Sets
- * *is_intact, which may be NULL, to whether the file matches its checksum as it is. */
+/* Reads the file like disk_read_file(), with its errors, and corrects one flipped bit in a file of up to 4 KiB.  Sets *is_intact,
+ * which may be NULL, to whether the file matched its checksum before any correction. */
 int checked_file_read(const char *path, size_t max, char **content, size_t *n, bool *is_intact);
 
 /* Writes the checksum and then the file with `replace`, which is disk_replace_file() or disk_replace_private_file().  Returns the
  * result of writing the file.  A failure to write the checksum is not returned, because the file is usable without it. */
 [[nodiscard]] int checked_file_write(const char *path, struct bytes content,
                                      int (*replace)(const char *path, const void *buf, size_t n));
-/* Like checked_file_write(), but with store_replace_file() for the directory at that index.  Empty content removes both files. */
+/* Like checked_file_write(), in the store's data directory `index`, without waiting for a disk that hangs (store_replace_file()).
+ * Empty content removes both files. */
 [[nodiscard]] int checked_file_store(struct store *s, uint32_t index, const char *path, struct bytes content);
-/* Removes both files, not durably. */
+/* Removes the file and its checksum file, without flushing the directory. */
 void checked_file_remove(const char *path);
 
 #endif

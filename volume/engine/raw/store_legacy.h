@@ -1,4 +1,5 @@
-/* Finds and moves the files of volumes that SeaweedFS has erasure-coded: B.ec00 and so on, B.ecx, B.ecj, B.ecsum and B.vif.
+/* Finds and moves the files of volumes that SeaweedFS has erasure-coded.  For a volume with the base name B, these are the shards
+ * B.ec00 and so on, and B.ecx, B.ecj, B.ecsum and B.vif.
  *
  * dfs *adopts* such a volume by making a replica of its own from those shards.  The files are either in place, or *held* in the
  * subdirectory dfs.adopted.  Held files do not keep the store from using their volume id, so a replica of the adopted volume can
@@ -12,7 +13,7 @@
 #define LEGACY_DIR_IDX  STORE_LOCATIONS_MAX
 
 struct legacy_place {
-    uint8_t dir; /* the index of a data directory, or LEGACY_DIR_IDX for -dir.idx */
+    uint8_t dir; /* the index of a data directory, or LEGACY_DIR_IDX for the separate index directory (-dir.idx) */
     bool held;
 };
 
@@ -36,8 +37,8 @@ int store_legacy_path(struct store *s, struct legacy_place place, const char *ba
 /* Moves all files of the volume to dfs.adopted, durably.  The store must not have a replica of the volume, unless the files are all
  * held already. */
 [[nodiscard]] int store_legacy_hold(struct store *s, uint32_t volume_id);
-/* Moves the held files of the volume to the trash.  The index directory (-dir.idx) has no trash, so files there are only renamed as
- * the trash would name them. */
+/* Moves the held files of the volume to the trash, which keeps removed data for undo.  The index directory (-dir.idx) has no trash,
+ * so files there are only renamed as the trash would name them. */
 [[nodiscard]] int store_legacy_retire(struct store *s, uint32_t volume_id);
 /* Calls the listener of store_on_change(), so that the server sends the masters a new report of what it stores.  Does not block. */
 void store_legacy_changed(struct store *s);

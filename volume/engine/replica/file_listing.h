@@ -1,8 +1,8 @@
-/* Lists the live files of a volume in the order of their keys, while writes and vacuums continue. No content is read.
+/* Lists the live files of a volume in the order of their keys, while writes and vacuums (compactions) continue. No content is read.
  *
  * The position of a listing is a key, so it stays valid across a vacuum and on another replica. A file that is live during the
  * whole listing is visited exactly once, even if it is overwritten meanwhile. The walks of store_entries.h cannot promise that,
- * because they follow the order of the .idx. Calls block. A listing is used by one thread at a time. */
+ * because they follow the order of the index file (.idx). Calls block. A listing is used by one thread at a time. */
 #ifndef DFS_VOLUME_ENGINE_REPLICA_FILE_LISTING_H
 #define DFS_VOLUME_ENGINE_REPLICA_FILE_LISTING_H
 
@@ -18,11 +18,11 @@ struct file_listing {
     struct store *store;
     uint32_t volume_id;
     uint64_t since_ns, until_ns; /* only files written in [since_ns, until_ns); until_ns 0 = no limit */
-    size_t keys_max;             /* keys sorted per scan of the .idx, at least 1; each takes up to 32 bytes of memory */
-    uint64_t next_key;           /* all smaller keys have been visited */
+    size_t keys_max;             /* how many keys one scan of the .idx collects, at least 1; each takes up to 32 bytes */
+    uint64_t next_key;           /* the position: all smaller keys have been visited */
 
     bool is_complete; /* all keys have been visited */
-    uint64_t disk_bytes; /* an estimate of what the last step has read from the .dat */
+    uint64_t disk_bytes; /* an estimate of what the last step has read from the data file */
 
     /* private */
     uint64_t *keys;
@@ -30,8 +30,8 @@ struct file_listing {
     bool has_later_keys;
 };
 
-/* Receives a file and the time of its write, which is 0 if it is unknown. The strings of the needle are valid until the callback
- * returns. */
+/* Receives a file's metadata n, and the time of its write or 0 if that is unknown. The strings of n are valid only during the
+ * call. */
 typedef void file_listing_fn(void *arg, const struct needle *n, uint64_t written_ns);
 
 /* Looks at the next `limit` keys at most, and calls fn for each one that is live, has not expired and matches the times. A vacuum

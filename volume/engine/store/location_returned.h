@@ -8,7 +8,7 @@
 
 #include "volume/engine/store_directories.h"
 
-/* Returns whether the served replica of this volume has replaced any other replica of it on this server. */
+/* Returns whether the replica of this volume that the store serves supersedes any other replica of it on this server. */
 typedef bool replica_succeeds_fn(uint32_t volume_id, void *arg);
 
 /* Quarantines the replicas in a directory that is not open, if the store serves a replica that has replaced them.  A directory of

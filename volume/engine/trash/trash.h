@@ -1,8 +1,8 @@
 /* The trash keeps what was deleted, overwritten or dropped within -undoDays. This is the server's interface to it.
  *
- * A *dead version* is a deleted or overwritten record. It stays in its .dat until a vacuum, which first copies it to a segment
- * (segment.h) in the trash directory (trash_dir.h). Nothing about it is kept in memory. Volumes of formats 1 and 2 store no times,
- * so the trash keeps no dead versions of them.
+ * A *dead version* is a deleted or overwritten record. It stays in the volume's data file until a *vacuum* (compaction), which
+ * first copies it to a *segment*, a file in the trash directory (segment.h). Nothing about it is kept in memory. Volumes of formats
+ * 1 and 2 store no times, so the trash keeps no dead versions of them. A *dropped* volume is one that was removed as a whole.
  *
  * Calls block, and may return the errors of store_replica.h. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_TRASH_H
@@ -16,13 +16,14 @@ struct store;
 /* ---- versions (versions.c) ---- */
 struct trash_query {
     uint32_t volume_id;
-    uint64_t since_ns;            /* only versions that died at or after this time */
+    uint64_t since_ns;            /* only versions that were deleted or overwritten at or after this time */
     bool any_age;                 /* include versions older than -undoDays that still exist */
-    const struct version_list *keys; /* sorted; NULL = all */
+    const struct version_list *keys; /* only the keys in this sorted list; NULL = all keys */
 };
-/* Calls fn for dead versions, the live versions of their keys, and rolled-back writes. The order is arbitrary, and some repeat. */
+/* Calls fn for the dead versions that match q, the live versions of their keys, and the failed writes that were rolled back. The
+ * order is arbitrary, and some repeat. */
 int trash_each(struct store *s, const struct trash_query *q, file_version_fn *fn, void *arg);
-/* Updates *file if a vacuum has moved the dead version since it was listed. If the version is gone, *file is unchanged. */
+/* Updates the location in *file if a vacuum has moved that dead version since it was listed. If it is gone, *file is unchanged. */
 [[nodiscard]] int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *file);
 /* Removes from a sorted list the versions that this replica already has or does not need. */
 [[nodiscard]] int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list *list);
@@ -43,24 +44,24 @@ int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *spa
 /* Stores the dead and rolled-back versions of the list in this replica's trash, with their bytes from `source`, and modifies the
  * list. If space is short, the oldest are skipped. */
 [[nodiscard]] int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, trash_source_fn *source, void *arg);
-/* Counts one failure to bring versions into this trash. Does not block. */
+/* Counts one failure to copy dead versions into this replica's trash. Does not block. */
 void trash_count_loss(struct store *s, uint32_t volume_id);
 
 /* ---- whole volumes (volumes.c) ---- */
 struct trash_volume {
     uint32_t id;
     char collection[COLLECTION_NAME_MAX + 1];
-    uint64_t dropped_ns;               /* when the volume was removed; 0 = the trash has only segments or shards of it */
-    uint64_t newest_ns, digest, files; /* of a dropped volume, if its checkpoint has them */
+    uint64_t dropped_ns;               /* when the volume was removed; 0 = the trash has only segments or erasure-coding shards of it */
+    uint64_t newest_ns, digest, files; /* a dropped volume's newest timestamp, hash sum and file count, if known */
 };
 /* Calls fn for each volume in the trash, possibly more than once. A nonzero result of fn stops the iteration and is returned. */
 int trash_each_volume(struct store *s, int (*fn)(void *arg, const struct trash_volume *v), void *arg);
 /* Moves a dropped volume's files back, ready for store_mount(). DFS_ENOTFOUND, DFS_EEXIST, or DFS_EUNAVAILABLE if its
  * directory is not in service. */
 [[nodiscard]] int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
-/* Erases versions for good: overwrites those that match the keys and cookies of the sorted list `files` in all segments, or removes
- * the segments if it is NULL. It always removes the volume's dropped replicas and retired shards. DFS_EEXIST: the purge was done,
- * but data may remain, because a directory has a second .dat with this id, or SeaweedFS's shards. */
+/* Erases versions permanently: overwrites those that have the file ids of the sorted list `files` in all segments, or removes the
+ * segments if it is NULL. It always removes the volume's dropped replicas and retired shards. DFS_EEXIST: the purge was done, but
+ * data may remain, because a directory has a second data file with this volume id, or SeaweedFS's shards. */
 int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *files);
 
 #endif
