@@ -15,7 +15,7 @@ enum injected_bug_kind {
     BUG_TOO_FEW_REPLICAS,        /* the server that replicates a write needs only one replica, whatever -minReplicas says */
     BUG_SILENT_PEER_COUNTS,      /* a replica that did not respond counts as having stored the write */
     BUG_MOVE_DROPS_LAST_WRITES,  /* a move between directories skips the last writes, and does not compare the two copies */
-    BUG_STUBS_OLD_VERSION,       /* erasure coding replaces a record by a pointer to the shards, even if they hold another version */
+    BUG_STUBS_OLD_VERSION,       /* erasure coding replaces a record by a pointer to shards that hold another version of it */
     BUG_NO_VERIFICATION,         /* new erasure-coded shards are accepted as verified without being read */
     BUG_PUBLISHES_EARLY,         /* readers see a write before it is flushed */
     BUG_STUCK_AFTER_CHANGE, /* a server silently rejects all clients' writes once the replica set has changed */

@@ -99,7 +99,7 @@ struct scrub_pass {
     uint32_t lost_count;    /* the number of damaged live records for which no source has supplied an intact copy */
     uint64_t lost_key;      /* the key of one such record */
     bool needs_all;         /* the remaining faults need a pass over the whole volume */
-    bool needs_sum;         /* the hash sum by which replicas are compared is unknown or outdated: call store_replica_compute_digest() */
+    bool needs_sum;         /* the replica's sum of hashes is unknown or outdated: call store_replica_compute_digest() */
     bool meta_changed;      /* a record's metadata, such as its name, has changed, and was accepted as no peer has another value */
     bool irreparable;       /* in-place repair is impossible: the replica must be rebuilt */
 };

@@ -28,9 +28,9 @@ uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index);
 /* How many volumes a directory can still add.  With -max 0, the number of free slots is computed from the room, so a volume that
  * stays small uses none up.  With another -max, all fields are 0. */
 struct auto_slots {
-    uint64_t renewal_bytes; /* it can take this many more bytes and still have room for a whole volume, and so a free slot */
-    uint32_t renewed;       /* the most volumes that it can add before it has taken renewal_bytes */
-    uint32_t assured;       /* how many volumes it can add whatever their sizes */
+    uint64_t renewal_bytes; /* the directory can take this many more bytes and still have room for a whole volume */
+    uint32_t renewed;       /* the most volumes that the directory can add before it has taken renewal_bytes */
+    uint32_t assured;       /* how many volumes the directory can add whatever their sizes */
 };
 
 /* Returns how many volumes the directory can still add.  Any thread. */

@@ -35,8 +35,7 @@ bool store_has_backlog(struct store *s, uint32_t dir_index);
 /* Returns whether a write to the volume, which has waited since began_ms, has come closer to its end since since_ms.  That tells a
  * busy disk from one that hangs.  Call it on an event loop. */
 bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t began_ms, uint64_t since_ms);
-/* Returns whether this server has the volume in its optional SSD directory for journals (-journalDir).  Call it on an event
- * loop. */
+/* Returns whether this server has the volume in its optional SSD directory for journals (-journalDir).  On an event loop. */
 bool store_is_in_journal_dir(struct store *s, uint32_t volume_id);
 
 #endif

@@ -32,7 +32,7 @@ enum volume_no_write {
     /* The next two describe the directory's disk, and are added only to the copies in volume_info and volume_facts. */
     VOLUME_DISK_STALLED = 1 << 14, /* the disk hangs: no new file ids are assigned, but incoming writes wait for it */
     VOLUME_DISK_FAILED = 1 << 15,  /* the disk has failed: writes and deletes are rejected, and the replica is replaced */
-    VOLUME_MOVING = 1 << 16,       /* it was moved here from another directory, and the masters have yet to confirm that */
+    VOLUME_MOVING = 1 << 16,       /* moved here from another directory; the masters have yet to confirm the move */
 };
 
 /* The bits of no_write with which an open volume is still read, but accepts neither uploads nor deletes. */

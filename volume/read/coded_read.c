@@ -15,7 +15,7 @@
 #include "volume/read/summed_chunk.h"
 
 #define HEDGE_MS                    200u
-/* A holder counts as failed after this much silence. It is below RELAY_STALL_MS, so that a proxying server still gets a response. */
+/* A holder counts as failed after this much silence. It is below RELAY_STALL_MS, so that a proxying server gets a response. */
 #define STALL_MS                    8000u
 /* Reconstructing missing data may use this fraction (1/n) of the memory budget -poolMB, on all loops together. */
 #define RECONSTRUCTION_POOL_DIVISOR 8u
@@ -160,8 +160,8 @@ static void need_piece(struct coded_read *c, uint64_t off, uint64_t end)
     c->needed = p;
 }
 
-/* Adds a piece to the CRC of a download that began at the start of the data. Returns DFS_ECORRUPT at the last piece if it is
- * wrong. */
+/* Adds a piece to the CRC of a download that began at the start of the data. Returns DFS_ECORRUPT at the last piece if that CRC
+ * differs from the record's. */
 static int check_data(struct coded_read *c, const struct piece *p)
 {
     if (!covers(p, c->crc_bytes))

@@ -132,7 +132,7 @@ static void reject_unread(struct read_op *op, int rc)
 }
 
 /* Responds with the stored image, unscaled. As in SeaweedFS, a failure to scale is no error, because a web page can still show
- * it. */
+ * the stored image. */
 static void respond_stored(struct read_op *op, const char *why)
 {
     struct image_read *g = op->image;

@@ -25,7 +25,7 @@ struct watched_call {
 };
 
 int peer_watch_new(struct loop *loop, struct sets *sets, struct peer_watch **out); /* returns 0 or DFS_ENOMEM */
-void peer_watch_free(struct peer_watch *w);                                        /* call it after the loop has ended; NULL is allowed */
+void peer_watch_free(struct peer_watch *w);                                        /* after the loop has ended; NULL is allowed */
 
 /* Starts watching a call. Call peer_watch_remove() before the call is freed; that function also accepts an unwatched c. */
 void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call,

@@ -363,7 +363,7 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
      * reach a peer and replace older versions there, so no older write may be acknowledged from now on. */
     if (w->generation != 0 && w->local_rc != 0)
         store_replica_close_async(w->l->data->store, w->fid.volume_id, w->stamp_ns);
-    if (w->before.meta_only) { /* a final delete is not rolled back; repair gives the tombstone to the replicas that lack it */
+    if (w->before.meta_only) { /* is_final_delete(): no rollback; repair gives the tombstone to replicas that lack it */
         w->step_done(w, w->rc);
         return;
     }

@@ -23,8 +23,7 @@
 #include "volume/engine/records/stub_table.h"
 #include "volume/engine/replica/replica_view.h"
 
-/* The most versions in one part, which are passed to the writer at once. It is limited because clients' writes queue behind
- * them. */
+/* The most versions in one part, which are passed to the writer at once. Clients' writes must wait behind them. */
 #define PART_VERSIONS APPEND_BATCH_RECORDS_MAX
 /* The most rounds for one part. The second round handles versions that needed a lookup; further rounds handle concurrent
  * changes. */

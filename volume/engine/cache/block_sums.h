@@ -58,8 +58,7 @@ bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes dat
 
 /* ---- the cache ---- */
 
-/* The cached sums of one data file, by the position of their records.  A zeroed struct has none.  It must not be moved in
- * memory. */
+/* The cached sums of one data file, by the position of their records.  A zeroed struct has none.  Its address must not change. */
 struct file_sums {
     LIST_HEAD(, block_sums) list; /* private, as is memory_bytes */
     uint64_t memory_bytes;

@@ -59,8 +59,8 @@ struct write_cache {
     _Atomic uint64_t written[WRITE_CACHE_SETS][WRITE_CACHE_WAYS], read[WRITE_CACHE_SETS][WRITE_CACHE_WAYS];
 };
 
-/* Initializes the zeroed c.  `root` is the prefix of the paths /proc and /sys, for the limits on memory and CPU, and must outlive
- * c. */
+/* Initializes the zeroed c.  The limits on memory and CPU are read from /proc and /sys below `root`, which is "" except in
+ * tests, and must outlive c. */
 void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count);
 void write_cache_release(struct write_cache *c);
 
@@ -68,8 +68,8 @@ void write_cache_release(struct write_cache *c);
  * `seeks`, the budget of CPU time does not apply to CACHE_BLOB. */
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, bool seeks, uint64_t now_ms);
 /* Returns whether a cold read should go through the cache.  The second read of the data does, and so do those that follow while it
- * is being loaded.  Data that was evicted counts as new.  `hash` identifies the data's volume and offset; `seeks`: the disk is
- * slow. */
+ * is being loaded.  Data that was evicted counts as new.  `hash` identifies the data's volume and offset.  If the disk `seeks`,
+ * the budget of CPU time does not apply. */
 bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, bool seeks, uint64_t now_ms);
 /* Reports the CPU time that writing `bytes` of large records through the cache has taken. */
 void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms);

@@ -83,8 +83,7 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     rc = disk_stat_brief(path, &st);
     if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
         return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
-    /* Do not take the file for replaced if stat() has merely failed, or if a vacuum (compaction) is swapping it or has just done
-     * so. */
+    /* The file does not count as replaced if stat() has merely failed, or if a compaction is swapping it or just did. */
     if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
         return volume_file_check_open(v, g, end, true);
     return mark_replaced(v);

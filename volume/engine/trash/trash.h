@@ -51,7 +51,7 @@ void trash_count_loss(struct store *s, uint32_t volume_id);
 struct trash_volume {
     uint32_t id;
     char collection[COLLECTION_NAME_MAX + 1];
-    uint64_t dropped_ns;               /* when the volume was removed; 0 = the trash has only segments or erasure-coding shards of it */
+    uint64_t dropped_ns;               /* when it was removed; 0 = the trash has only segments or erasure-coding shards of it */
     uint64_t newest_ns, digest, files; /* a dropped volume's newest timestamp, hash sum and file count, if known */
 };
 /* Calls fn for each volume in the trash, possibly more than once. A nonzero result of fn stops the iteration and is returned. */
