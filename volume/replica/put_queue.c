@@ -64,7 +64,8 @@ static _Atomic(struct vs_loop *) *hint_of(struct data_path *s, uint32_t volume_i
 }
 
 /* Whether the loop neither takes puts from other loops, nor sends its own puts away. A low-priority loop, which serves the clients
- * that are over their connection limit, would raise their priority. A guest (guests.h) would do the work of other clients. */
+ * that are over their connection limit, would raise their priority. A loop that runs on the thread of a gateway in this process
+ * (volume/http/guests.h) would make that gateway do the work of other clients. */
 static bool works_alone(const struct vs_loop *l)
 {
     return (uint32_t)loop_index(l->loop) >= l->data->node->o.loops;

@@ -1,5 +1,5 @@
-/* Reads a range of a large S3 chunk (chunk_range.h): rounds the range to blocks, fetches exactly those, and compares them with the
- * sums that the chunk stores. */
+/* Reads the range r->wanted of a large S3 chunk, which is one stored part of an object (chunk_range.h): rounds the range to blocks,
+ * fetches exactly those, and compares them with the *sums*, the checksums of its blocks that the chunk stores. */
 #include "volume/engine/read/chunk_range.h"
 
 #include <stdlib.h>

@@ -18,7 +18,7 @@
 #define POOL_EIGHTHS    3u
 
 struct run {
-    uint16_t slots; /* 0: no buffer begins here */
+    uint16_t slots; /* the buffer's length in slots; 0: no buffer begins at this slot */
     bool is_kept;   /* the buffer is from direct_buffer_new(), so its owner may keep it indefinitely */
 };
 

@@ -1,5 +1,5 @@
-/* Chooses the reads of a .dat that bypass the page cache, makes them, and takes their buffers back from slow clients
- * (direct_read.h). */
+/* Chooses which reads of a volume's data file bypass the page cache (are *direct*), and makes them (direct_read.h).  Their buffers
+ * are scarce, so a record whose client is slow gives its buffer up when other reads need one. */
 #include "volume/engine/read/direct_read.h"
 
 #include <fcntl.h>
@@ -22,8 +22,8 @@ static bool is_being_written(const struct volume *v)
     return now_ms - atomic_load_explicit(&v->last_modified_mono_ms, memory_order_relaxed) < idle_ms;
 }
 
-/* Decides whether to read n bytes at pos directly. A read is never direct with `-writeCache on`, if an in-place vacuum has yet to
- * copy the bytes into this file, or if they are in the page cache. Apart from that, the data of journals is always read directly.
+/* Decides whether to read n bytes at pos directly. A read is never direct with `-writeCache on`, if a compaction has yet to copy
+ * the bytes into this file, or if they are in the page cache. Apart from that, the data of virtual disks is always read directly.
  * Other data is read directly if its volume is not being written, and the cache policy (write_cache_takes_read(), which remembers
  * this read) does not want it in the page cache. */
 static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64_t n)
@@ -34,7 +34,7 @@ static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64
         return !disk_resident(g->residency, pos, n);
     if (is_being_written(g->volume))
         return false;
-    if (disk_said_resident(g->residency, pos + n / 2, 1)) /* the middle, because other records share the outer pages */
+    if (disk_said_resident(g->residency, pos + n / 2, 1)) /* test the middle: other records share the outer pages */
         return false;
     uint64_t hash = rand_mix64(rand_mix64(g->volume->id) ^ pos);
 
@@ -89,7 +89,7 @@ bool direct_record_load(struct direct_record *d, const struct volume_gen *g, uin
     return d->bytes != NULL;
 }
 
-/* Gives the buffer up if another read has found no room since the record was attached, and otherwise checks again later. */
+/* A timer's callback: frees the record's buffer if another read has found no room meanwhile, and otherwise checks again later. */
 static void on_held(void *arg)
 {
     struct direct_record *d = arg;

@@ -1,4 +1,4 @@
-/* Reads from a .dat with direct I/O, bypassing the page cache (volume/read/DESIGN.md).  Internal to the engine.
+/* Reads from a volume's data file with direct I/O, bypassing the page cache (volume/read/DESIGN.md).  Internal to the engine.
  *
  * Much large data is read only once, and loading it into the cache would cost CPU time and evict other data.  These calls decide
  * whether a read bypasses the cache, and make it if so.  They report no error.  After any failure the caller reads through the
@@ -9,26 +9,26 @@
 #include "net/sys/loop.h"
 #include "volume/engine/core/volume.h"
 
-/* A record that holds a buffer checks this often whether another read has found no room for one, and then frees its own. */
+/* The interval at which a record with a borrowed buffer checks whether another read has found no room, and if so frees it. */
 #define DIRECT_RECORD_HOLD_MS    1000u
 /* After a write, a volume is read through the cache for this long, because a direct read would make the next append wait.  Volumes
- * with the data of journals are exempt.  The shorter time is for disks with fast reads, where an append that does meet a direct
- * read loses little. */
+ * with the data of virtual disks are exempt.  The shorter time is for disks with fast reads, where an append that does meet a
+ * direct read loses little. */
 #define DIRECT_READ_IDLE_MS      250
 #define DIRECT_READ_FAST_IDLE_MS 20
 
 /* A whole record in a borrowed buffer (direct_buffer.h).  A zeroed struct has none. */
 struct direct_record {
-    const char *bytes; /* not verified; NULL without a buffer */
+    const char *bytes; /* the record, not yet verified; NULL without a buffer */
 
     /* private */
     void *buffer;
     struct loop_timer timer;
-    uint64_t shortages; /* direct_buffer_shortages() when the record was attached */
+    uint64_t shortages; /* the value of direct_buffer_shortages() at direct_record_attach() */
 };
 
-/* Returns the n bytes at pos, or NULL if they are to be read through the cache.  They lie in *buffer, which the caller passes to
- * direct_buffer_free().  May block. */
+/* Reads n bytes at pos directly and returns them, or returns NULL if the caller must read them through the cache.  They lie in
+ * *buffer, which the caller passes to direct_buffer_free().  May block. */
 const char *direct_read_range(const struct volume_gen *g, uint64_t pos, size_t n, void **buffer);
 
 /* Reads the record of n bytes at pos into a borrowed buffer.  Returns false if it is to be read through the cache.  May block. */

@@ -17,7 +17,7 @@
 #include "net/sys/rand.h"
 #include "volume/engine/core/volume.h"
 
-/* The table takes 512 KB, which only a server that meets such records touches. */
+/* The dimensions of the table.  It takes 512 KB, which a server touches only if it meets doubted records. */
 #define SETS             8192u
 #define WAYS             8u
 /* A record is reported at most once in this time.  While a peer replica is offline, the scrub cannot decide whether the record is
@@ -66,9 +66,9 @@ bool doubts_has(uint32_t volume_id, const struct needle *n)
     return is_suspect && !table_has(fingerprint_of(volume_id, n));
 }
 
-/* Returns whether the stored cookie may be a damaged form of `cookie`.  That is so if the stored field sum is the one that `cookie`
- * would give.  A record that is padded with the byte f1 (`surely_file`) has no room for a sum, so there the two cookies must differ
- * in exactly one bit. */
+/* Returns whether the stored cookie (the random part of the file id) may be a damaged form of `cookie`.  That is so if the stored
+ * field sum is the one that `cookie` would give.  A record that is padded with the byte f1 (`surely_file`) has no room for a sum,
+ * so there the two cookies must differ in exactly one bit. */
 bool doubts_cookie(uint8_t version, const struct needle *n, uint32_t cookie)
 {
     if (n->surely_file)

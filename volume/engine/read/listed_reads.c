@@ -29,8 +29,8 @@ uint64_t needle_read_list_cost(const struct needle_read *leader)
     return cost;
 }
 
-/* Reads all ranges of a leader's turn. The first pass makes the kernel fetch the leader's chained ranges without waiting, and on
- * the reader pool the second pass waits for each range. */
+/* Reads all ranges of a leader's turn. The first pass makes the kernel fetch the chained ranges without waiting. The second pass
+ * waits for each range if `effort` is RANGE_WAIT, and otherwise returns DFS_EAGAIN at the first that is not cached. */
 int needle_read_list(struct needle_read *leader, enum range_effort effort)
 {
     struct listed_read *first = CONTAINER_OF(leader, struct listed_read, read);
@@ -126,7 +126,7 @@ bool listed_reads_are_moving(const struct listed_reads *l, uint64_t since_ms)
 
 void listed_reads_cancel(struct listed_reads *l)
 {
-    l->turn_count++; /* an extra count, so that done() cannot run before the loop below has ended */
+    l->turn_count++; /* count one more turn, so that done() cannot run before the iteration below has ended */
     for (struct listed_read *r = l->v; r < l->v + l->count; r++)
         if (is_leading(r))
             needle_read_cancel(&r->read);

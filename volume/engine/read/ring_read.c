@@ -1,4 +1,6 @@
-/* Chooses the steps of reads that use the ring, and finds the ranges of the files that they need (ring_read.h). */
+/* Chooses the uncached reads that wait for the disk on their event loop's io_uring (the *ring*), and has the ring *load* their
+ * bytes into the page cache (ring_read.h).  A *step* is the part of a read that needs the disk.  For a list of ranges it covers
+ * several reads, the first of which is the *leader*. */
 #include "volume/engine/read/ring_read.h"
 
 #include <stdlib.h>
@@ -10,7 +12,7 @@
 #include "volume/engine/read/listed_reads.h"
 #include "volume/engine/read/volume_read.h"
 
-/* A directory has at most so many ranges on all rings together.  A loop would wait if they filled the queue of the device. */
+/* The most ranges that all rings together load from one data directory.  A loop would block if they filled the device's queue. */
 #define LOCATION_RANGES_MAX 32u
 
 static_assert(2 * RANGE_LIST_MAX <= DISK_LOAD_RANGES_MAX, "each range of a list may also need its header");
@@ -32,7 +34,8 @@ static struct needle_read *next_read(const struct needle_read *leader, struct ne
     return next != NULL ? &next->read : NULL;
 }
 
-/* The pool keeps the steps that look a key up on the disk, or that tell the kernel exactly what to fetch. */
+/* Whether the kind of step may use the ring.  Reader threads keep the steps that read only metadata, prefetch an exact range
+ * (r->wanted) or look the key up on the disk, and all steps on a disk with slow reads. */
 static bool may_be_short(const struct needle_read *r)
 {
     return (r->step == NEEDLE_READ_FETCH || r->step == NEEDLE_READ_LIST) && !r->meta_only && r->wanted.bytes == 0 &&
@@ -46,8 +49,8 @@ void ring_read_prepare(struct needle_read *leader)
             r->gen->suits_ring = disk_ring_prepare(r->gen->fd);
 }
 
-/* Appends the ranges that r will read: its record, or a part of the data and the header if that is not known.  Returns false if
- * they do not suit the ring. */
+/* Appends the file ranges that r will read: its whole record, or else a part of the data, and the header unless that is cached.
+ * Returns false if they do not suit the ring. */
 static bool add_ranges(const struct needle_read *r, struct disk_range *ranges, uint32_t *count)
 {
     const struct volume_gen *g = r->gen;
@@ -65,13 +68,15 @@ static bool add_ranges(const struct needle_read *r, struct disk_range *ranges, u
     return bytes <= DISK_LOAD_BYTES_MAX && g->suits_ring && !deferred_covers(g->deferred, r->pos);
 }
 
-/* A disk that has kept anybody waiting of late may have a full queue. */
+/* Whether the disk is healthy and fast.  One that has recently kept a call waiting may have a full queue, which would block a
+ * loop. */
 static bool is_prompt(struct disk_monitor *m)
 {
     return m == NULL || (disk_monitor_state(m) == DISK_HEALTHY && disk_monitor_speed(m) == DISK_FAST);
 }
 
-/* Counts the step at its directory and its volumes until leave(), which must follow in any case.  Returns whether it may load. */
+/* Counts the step's load at its directory and its volumes until leave(), which must follow in any case.  Returns whether the load
+ * may start: the directory is within its limit, and no file is being truncated or having holes punched. */
 static bool enter(const struct ring_step *s)
 {
     bool may_load = (s->leader->volume->location->ring_range_count += s->range_count) <= LOCATION_RANGES_MAX;

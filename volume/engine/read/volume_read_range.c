@@ -1,7 +1,8 @@
-/* Reads a range of a record's data without verifying it, for journals and file systems, whose readers check their own checksums.
+/* Reads a range of a record's data without verifying it, for the journals of gateways (such as virtual disks) and for file systems,
+ * whose readers check their own checksums.
  *
- * Only the header and the range are read, and the header often comes from a cache (cache/header_cache.h), so a cold read can cost a
- * single request to the disk. The metadata after the data is not read, so the bytes are returned as they are stored. */
+ * Only the header and the range are read, and the header often comes from a cache (cache/header_cache.h), so an uncached read can
+ * cost a single request to the disk. The metadata after the data is not read, so the bytes are returned as they are stored. */
 #include <stdlib.h>
 
 #include "needle/err.h"
@@ -15,7 +16,7 @@ static int read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t 
 }
 
 /* Gets the record's header from the header cache or the file, checks it, and sets r->needle. Only a header that has passed all
- * checks is cached, so a corrupt one is read again after scrub has repaired it. */
+ * checks is cached, so a corrupt one is read again after it has been repaired. */
 static int read_header(struct needle_read *r, struct volume_gen *g, enum range_effort effort)
 {
     uint8_t head[NEEDLE_HEADER_BYTES + 4];
@@ -43,7 +44,7 @@ static int read_header(struct needle_read *r, struct volume_gen *g, enum range_e
     return 0;
 }
 
-/* Reads n bytes at pos through the page cache into r->data. With RANGE_CACHED they go into the loop's scratch buffer, and
+/* Reads n bytes at pos through the page cache into r->data. With RANGE_CACHED they go into the event loop's temporary buffer, and
  * otherwise into a buffer that r owns. */
 static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint64_t pos, size_t n, enum range_effort effort)
 {
