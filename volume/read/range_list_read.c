@@ -31,8 +31,7 @@ bool range_list_is_offered(const struct needle_read *read)
     return (keyring_enforced() || !tokens_needed(TOKEN_READ)) && listed_reads_suit(read);
 }
 
-/* Counts a finished range in the metrics, and returns whether it is served.  If not, its buffer is zeroed, so that none of its
- * bytes reach the client. */
+/* Counts a range that has ended, and returns whether it is served.  No byte of any other may reach the client. */
 static bool settle(struct list_op *op, struct listed_read *range)
 {
     struct needle_read *read = &range->read;

@@ -5,7 +5,7 @@
 
 #include "volume/engine/needle_io.h"
 
-/* Whether the response to `read`, a finished read of one unverified range, may tell the client that it can send range lists. */
+/* Whether the response to this finished read of an unverified range may offer lists. */
 bool range_list_is_offered(const struct needle_read *read);
 /* Responds to a range list.  The caller has checked that the request may read all records of journals. */
 void range_list_request(struct http_req *r);
