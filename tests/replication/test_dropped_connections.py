@@ -75,9 +75,10 @@ def calls_await_their_responses(c):
 
 def loss_and_a_pause_break_no_stream(c):
     """TCP retransmits after 0.2, 0.6 and 1.4 s.  Steady loss may take all three, which looks like a forgotten connection
-    (net/ack_watch.h).  So the loss comes in bursts that spare the third."""
+    (net/ack_watch.h).  So the loss comes in bursts that spare the third.  The S3 clients keep their connections, because a handshake
+    is retransmitted after 1, 3 and 7 s, and the first two of those can fall into bursts."""
     before = disconnections()
-    with bounded_pause(c, s, network, clients(), PAUSE_MAX_S):
+    with bounded_pause(c, s, network, s.clients_of(s.nodes), PAUSE_MAX_S):
         host = s.followers()[0].host
         for _ in range(BURSTS):
             time.sleep(CALM_S)
