@@ -35,7 +35,7 @@ void object_send_alone(struct object_op *op);
 void object_list_served(struct object_op *op);
 /* The server has responded without them. */
 void object_list_declined(struct object_op *op);
-/* The call has ended with that error. */
+/* The call, which is NULL for a local list, has ended with that error. */
 void object_list_failed(struct object_op *op, struct http_call *call, int rc);
 
 static inline bool object_has_content(const struct object_op *op)

@@ -331,8 +331,8 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
     struct object_op *op = arg;
 
     peer_health_remove_work(&op->load);
-    op->resends += http_call_waits(call);
-    op->silence_ms = http_call_longest_silence_ms(call);
+    op->resends += call != NULL ? http_call_waits(call) : 0;
+    op->silence_ms = call != NULL ? http_call_longest_silence_ms(call) : 0;
     bool succeeded = object_attempt_finish(op, rc, status), is_404 = op->call_rc == 0 && status == 404;
     end_timing(op, op->call_rc != 0 || status >= 500 || status == 429);
     /* An attempt that seemed to fail in the outage may have deleted the object. */

@@ -3,17 +3,20 @@
 
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/object_attempt.h"
+#include "net/local_store.h"
 #include "net/range_list.h"
 #include "net/text/ascii.h"
 
-/* One request, which ends early if all its reads are cancelled. */
+/* One request, which ends early if all its reads are cancelled, or a local list. */
 struct list_call {
+    struct local_list local;
     struct range_list list;
     struct object_op *reads[RANGE_LIST_MAX]; /* NULL: it has left */
     uint32_t read_count;
-    struct http_call *call; /* NULL once it has ended */
+    struct http_call *call; /* NULL once it has ended, and for a local list */
     uint64_t served;        /* a bit for each range */
     bool is_rejected;       /* the response is not one to a list */
     uint32_t index, at;     /* the range that is being received, and its bytes so far */
@@ -107,7 +110,24 @@ static void on_done(void *arg, struct http_call *call, int rc, int)
     free(l);
 }
 
+static void on_local_done(struct local_list *local, int rc, uint32_t served, struct bytes body)
+{
+    struct list_call *l = CONTAINER_OF(local, struct list_call, local);
+
+    l->served = served;
+    on_body(l, NULL, body);
+    on_done(l, NULL, rc, 0);
+}
+
 /* ---- the request ---- */
+
+static bool start_locally(struct list_call *l, struct local_store *store)
+{
+    const struct object_op *first = l->reads[0];
+
+    l->local = (struct local_list){&l->list, first->req.tenant, first->timeout_ms, on_local_done};
+    return store != NULL && store->read_list(store, first->addr, &l->local);
+}
 
 static int start_call(struct list_call *l)
 {
@@ -131,17 +151,19 @@ static int start_call(struct list_call *l)
     return http_call_start(first->client->http, &request, &l->call);
 }
 
-/* Sends `first` together with the later reads for its server.  Returns false if there are none, or the request cannot start. */
+/* Sends `first` together with the later reads for its server.  Returns false if that needs a request for only one, or the
+ * request cannot start. */
 static bool send_list(struct object_op *first)
 {
-    struct list_call *l = TAILQ_NEXT(first, batch_link) != NULL ? calloc(1, sizeof *l) : NULL;
+    struct local_store *store = local_store_get();
+    struct list_call *l = store != NULL || TAILQ_NEXT(first, batch_link) != NULL ? calloc(1, sizeof *l) : NULL;
 
     if (l == NULL)
         return false;
     for (struct object_op *op = first; op != NULL && l->read_count < RANGE_LIST_MAX; op = TAILQ_NEXT(op, batch_link))
         if (op->addr == first->addr && range_list_add(&l->list, &op->fid, op->req.offset, op->req.length))
             l->reads[l->read_count++] = op;
-    if (l->read_count < 2 || l->reads[0] != first || start_call(l) != 0) {
+    if (l->reads[0] != first || (!start_locally(l, store) && (l->read_count < 2 || start_call(l) != 0))) {
         free(l);
         return false;
     }

@@ -770,7 +770,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
         return rc;
     if (peer->to.count == 0)
         return DFS_ENOTFOUND;
-    if (c->local != NULL && req->offload == NULL && c->local->suits(c->local, req))
+    if (c->local != NULL && req->offload == NULL && c->local->suits(req))
         rc = choose_local_twin(&peer);
     else if (!req->may_be_plain)
         rc = choose_twin(&peer);

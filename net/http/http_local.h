@@ -10,10 +10,10 @@
 struct http_server;
 struct sock;
 
-/* A thread's way to such a server.  The server's owner embeds it. */
+/* A thread's way to such a server. */
 struct http_local {
     /* Whether the call is for that server, and should take this way. */
-    bool (*suits)(struct http_local *l, const struct http_call_request *req);
+    bool (*suits)(const struct http_call_request *req);
     struct http_lane *lane; /* set by http_server_add_local() */
 };
 

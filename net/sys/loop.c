@@ -21,8 +21,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/cpu_shortage.h"
-#include "net/sys/loop_guest.h"
 #include "net/sys/loop_end.h"
+#include "net/sys/loop_guest.h"
 #include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 

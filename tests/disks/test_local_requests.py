@@ -15,6 +15,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import metric
 from kit.gateways.hosted import LOCAL_REQUESTS
 from kit.nbd import BLOCK, READ, WRITE, Client, Disks, Rejected
+from kit.page_cache import drop_pages
 from kit.s3.servers import S3Cluster, S3Server
 from kit.system import free_port, run
 
@@ -74,6 +75,7 @@ def requests_during(node, work):
 def one_node_needs_no_socket(c):
     with add_nbd(S3Server(o.dfs)).up() as node, filled_disk(node) as client, node.client() as s3:
         c.ok('small reads', requests_during(node, lambda: c.ok('they have the data', reads_are_right(client))) >= COUNT)
+        c.ok('after an offer, single reads are lists', metric(node.volume, 'dfs_volume_range_lists_total') >= COUNT / 2)
         c.ok('small writes', requests_during(node, lambda: commit(client, BLOCK)) >= COUNT)
         c.ok('large writes', requests_during(node, lambda: commit(client, MIB, 10)) >= 10)
         c.ok('the disk has them', client.read(0, len(DATA)) == DATA)
@@ -85,12 +87,22 @@ def one_node_needs_no_socket(c):
 def the_key_and_the_tenant_count(c):
     """The allowlist admits no write without the key, and only a holder of the key may name a tenant."""
     with add_nbd(S3Server(o.dfs, ['-volume.whiteList=192.0.2.77'])).up() as node, filled_disk(node) as client:
-        def is_shown():
-            commit(client, BLOCK)
+        def has_load(work):
+            work()
             time.sleep(1)
             rows = json.loads(run([o.dfs, 'top', '-json', f'-master={node.masters}'])[1])['Rows']
             return any(row['Name'] == 'disk:vm' and row.get('DiskPercent', 0) > 0 for row in rows)
-        c.ok("`dfs top` shows the disk's load on the volume server", node.wait('the load', is_shown))
+
+        def read_cold():
+            for path in node.dats().values():
+                drop_pages(path)
+            assert reads_are_right(client)
+        if simulation.ACTIVE:
+            node.disk.set_capacity(0.1, 1 << 30)
+        read_cold()
+        for what, work in ('reads', read_cold), ('writes', lambda: commit(client, BLOCK)):
+            node.wait('the end of the earlier load', lambda: not has_load(lambda: None))
+            c.ok(f"`dfs top` shows the disk's {what} on the volume server", node.wait('the load', lambda work=work: has_load(work)))
         c.ok('its requests had no socket', local_requests(node) >= COUNT)
         c.equal('none was admitted without a right', metric(node.volume, 'dfs_volume_gate_tolerated_total'), 0)
 
@@ -126,6 +138,8 @@ def a_slow_local_disk_does_not_stop_the_loop(c):
         c.skip('the case', 'it needs a slow disk')
         return
     with three_nodes() as (node, client):
+        assert reads_are_right(client)  # they bring the offer of lists
+        lists = metric(node.volume, 'dfs_volume_range_lists_total')
         node.disk.set_capacity(60000, 1 << 30)
         began = time.monotonic()
         client.submit(READ, 0, BLOCK)
@@ -133,7 +147,10 @@ def a_slow_local_disk_does_not_stop_the_loop(c):
         Client(node.nbd).close()
         c.ok('the gateway greets a client meanwhile', time.monotonic() - began < 0.5)
         c.ok('the read has waited', not client.has_input())
-        c.ok('another replica serves it', client.reply()[1:] == (0, DATA[:BLOCK]) and time.monotonic() - began < 30)
+        c.ok('another replica serves it', client.reply()[1:] == (0, DATA[:BLOCK]) and time.monotonic() - began < 5)
+        c.equal('it was a local list', metric(node.volume, 'dfs_volume_range_lists_total'), lists + 1)
+        began = time.monotonic()
+        c.ok('later reads avoid the disk', reads_are_right(client) and time.monotonic() - began < 1)
 
 
 def a_stop_under_load_loses_nothing(c):

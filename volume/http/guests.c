@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "needle/check.h"
 #include "net/sys/loop_guest.h"
 #include "net/text/ascii.h"
 #include "volume/engine/store.h"
@@ -13,9 +12,15 @@
 /* From this size on, encrypting and sending a write to the peers costs more than the two wakeups that a guest saves. */
 #define REPLICATED_BYTES_MAX (32u << 10)
 
-static bool is_this_server(const struct volume_node *node, const struct addr *to)
+static thread_local struct vs_loop *own;
+
+struct vs_loop *guests_loop_for(const struct addr *server)
 {
-    return to->role == ADDR_OF_VOLUME_SERVER && to->port == node->o.port && strcmp(addr_name(to), node->o.ip) == 0;
+    if (own == NULL || server->role != ADDR_OF_VOLUME_SERVER)
+        return NULL;
+    const struct volume_options *o = &own->data->node->o;
+
+    return server->port == o->port && strcmp(addr_name(server), o->ip) == 0 ? own : NULL;
 }
 
 /* `target` begins with a slash and a file id. */
@@ -35,17 +40,16 @@ static bool is_only_replica(const struct data_path *data, struct bytes target)
 
 /* A guest serves the requests for needles that cost its thread about as much as a socket would.  Large responses, and large
  * writes that have peers, stay with the server's loops, so that one busy disk or client can still use several cores. */
-static bool suits(struct http_local *local, const struct http_call_request *req)
+static bool suits(const struct http_call_request *req)
 {
-    const struct data_path *data = CONTAINER_OF(local, struct guest, local)->data;
     bool is_for_needle = req->target.n > 1 && ascii_is_digit(req->target.p[1]);
     uint64_t body_bytes = 0;
 
-    if (!is_for_needle || req->has_large_response || !is_this_server(data->node, req->addr))
+    if (!is_for_needle || req->has_large_response || guests_loop_for(req->addr) == NULL)
         return false;
     for (uint32_t i = 0; i < req->body_count; i++)
         body_bytes += req->body[i].n;
-    return body_bytes < REPLICATED_BYTES_MAX || is_only_replica(data, req->target);
+    return body_bytes < REPLICATED_BYTES_MAX || is_only_replica(own->data, req->target);
 }
 
 struct http_local *guests_attach(struct guests *all)
@@ -56,16 +60,17 @@ struct http_local *guests_attach(struct guests *all)
     if (number >= GUESTS_MAX)
         return NULL;
     struct vs_loop *l = &data->loops[index];
-    struct guest *g = &all->v[number];
+    struct http_local *way = &all->ways[number];
 
     l->data = data;
     if (loop_new_guest(&l->loop) != 0)
         return NULL;
     loop_set_index(l->loop, (int)index);
-    *g = (struct guest){.local.suits = suits, .data = data};
-    if (all->prepare(all, l->loop) != 0 || http_server_add_local(data->main_port->http, l->loop, &g->local) != 0)
+    way->suits = suits;
+    if (all->prepare(all, l->loop) != 0 || http_server_add_local(data->main_port->http, l->loop, way) != 0)
         return NULL;
-    return &g->local;
+    own = l;
+    return way;
 }
 
 uint32_t guests_count(const struct guests *all)

@@ -11,20 +11,20 @@
 #define GUESTS_MAX 32u
 
 struct data_path;
+struct vs_loop;
 
 struct guests {
     struct data_path *data; /* whose `loops` has room for GUESTS_MAX more */
     /* Prepares the calling thread's guest loop for requests. */
     int (*prepare)(struct guests *all, struct loop *loop);
     _Atomic uint32_t asked; /* calls of guests_attach() */
-    struct guest {
-        struct http_local local;
-        struct data_path *data;
-    } v[GUESTS_MAX];
+    struct http_local ways[GUESTS_MAX];
 };
 
 /* Makes the calling loop's thread a guest.  Returns NULL if there is no room or no memory. */
 struct http_local *guests_attach(struct guests *all);
+/* The loop on which the calling thread serves its requests, or NULL unless it is a guest and `server` is this one. */
+struct vs_loop *guests_loop_for(const struct addr *server);
 /* The entries of data->loops that they use, in which anything may be missing.  After the gateways have ended. */
 uint32_t guests_count(const struct guests *all);
 

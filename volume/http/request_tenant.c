@@ -73,14 +73,10 @@ void request_tenant_count(const struct http_req *r, uint32_t volume_id)
     store_count_load(vs_of(r)->store, volume_id, notes->tenant, &counts, loop_now_ms(r->loop));
 }
 
-void request_tenant_count_range(struct http_req *r, uint32_t volume_id, uint32_t bytes, const struct disk_waits *waits)
+void request_tenant_skip_count(struct http_req *r)
 {
     struct request_notes *notes = request_notes_of(r);
-    struct tenant_counts counts = {
-        .reads = 1, .read_bytes = bytes, .disk_cost = waits->read_cost, .wait_us = waits->queue_ns / 1000};
 
-    if (notes == NULL)
-        return;
-    notes->is_counted = true;
-    store_count_load(vs_of(r)->store, volume_id, notes->tenant, &counts, loop_now_ms(r->loop));
+    if (notes != NULL)
+        notes->is_counted = true;
 }

@@ -17,7 +17,7 @@ uint64_t request_tenant_id(const struct http_req *r);
 /* Adds a finished request for a file of that volume to its tenant's load.  A write from another replica adds only to the disk cost,
  * not to the counts of requests and bytes. */
 void request_tenant_count(const struct http_req *r, uint32_t volume_id);
-/* For a request that lists several ranges, counts one range as a read of `bytes`.  The request itself is then not counted. */
-void request_tenant_count_range(struct http_req *r, uint32_t volume_id, uint32_t bytes, const struct disk_waits *waits);
+/* Excludes a request from that, because each of its ranges was counted as a read. */
+void request_tenant_skip_count(struct http_req *r);
 
 #endif

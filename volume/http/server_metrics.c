@@ -155,7 +155,8 @@ void server_metrics_write(struct data_path *s, struct text_buffer *out)
     put_failures(&s->metrics, out);
     put_range_lists(&s->metrics, out);
     metric_put_counter(out, "dfs_volume_local_requests_total", "Requests that gateways in this process have made without a socket.",
-                       s->main_port->http != NULL ? http_server_local_requests(s->main_port->http) : 0);
+                       metric_value(&s->metrics.local_lists) +
+                           (s->main_port->http != NULL ? http_server_local_requests(s->main_port->http) : 0));
     put_replication(&s->metrics, out);
     put_limits(s, out);
 }

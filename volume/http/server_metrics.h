@@ -48,7 +48,7 @@ struct server_metrics {
     struct metric_counter read_failures, write_failures;
     struct metric_counter master_disconnections, fenced_calls;
     struct metric_counter bytes_in, bytes_out;
-    struct metric_counter range_lists, listed_ranges_served, listed_ranges_declined;
+    struct metric_counter range_lists, local_lists, listed_ranges_served, listed_ranges_declined;
     struct shard_read_stats shard_reads;
 };
 
