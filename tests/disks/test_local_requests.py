@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The gateways of a `dfs server` serve their own requests to its volume server (net/local_store.h).
 scale: every
+tier: quick
 sim: yes"""
 import contextlib
 import json
@@ -14,7 +15,7 @@ from kit import simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import metric
 from kit.gateways.hosted import LOCAL_REQUESTS
-from kit.nbd import BLOCK, READ, WRITE, Client, Disks, Rejected
+from kit.nbd import BLOCK, FLUSH, READ, WRITE, Client, Disks, Rejected
 from kit.page_cache import drop_pages
 from kit.s3.servers import S3Cluster, S3Server
 from kit.system import free_port, run
@@ -169,6 +170,28 @@ def a_stop_under_load_loses_nothing(c):
             c.ok('the disk has its data', client.read(0, len(DATA)) == b'flushed' + DATA[7:])
 
 
+def work_on_a_disk_outlasts_the_gateways(c):
+    """The server ends its writes after the gateways that began them were freed."""
+    if not simulation.ACTIVE:
+        c.skip('the case', 'it needs a disk that hangs')
+        return
+    with add_nbd(S3Server(o.dfs, ['-stopTimeout=1'], {'MALLOC_PERTURB_': '165'})).up() as node:
+        with filled_disk(node) as client:
+            with node.disk.fault('hanging'):
+                client.submit(WRITE, 0, data=DATA[:BLOCK])
+                client.submit(FLUSH)
+                time.sleep(0.5)
+                node.p.terminate()
+                node.wait('the end of the S3 gateway', lambda: not node.listens(node.peer_port))
+                time.sleep(0.5)
+                c.equal('the server waits for its disk', node.p.poll(), None)
+        c.equal('the exit status', node.p.wait(), 0)
+        c.ok('all requests were released', 'requests in progress' not in node.last_log_text())
+        with attach(node.abort().up()) as client:
+            c.ok('the disk has its data', client.read(0, len(DATA)) == DATA)
+
+
 run_cases(checks, [one_node_needs_no_socket, the_key_and_the_tenant_count, large_writes_to_peers_stay_with_the_servers_loops,
-                   a_damaged_local_replica_is_passed_over, a_slow_local_disk_does_not_stop_the_loop, a_stop_under_load_loses_nothing])
+                   a_damaged_local_replica_is_passed_over, a_slow_local_disk_does_not_stop_the_loop, a_stop_under_load_loses_nothing,
+                   work_on_a_disk_outlasts_the_gateways])
 checks.done()
