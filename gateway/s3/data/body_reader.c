@@ -127,11 +127,14 @@ static void on_within_limits(void *arg)
     on_chunk_ready(b);
 }
 
+/* Whether to request another chunk now.  Under a limit, the second waits for the first piece of the first.  A volume server verifies
+ * an uncached chunk in full before it responds, so on a busy disk two at once would double the wait for the status. */
 static bool wants_read(const struct body_reader *b)
 {
     if (b->error != S3_OK || b->offset >= b->end || b->chunk_count == 0)
         return false;
-    return b->read_count == 0 || (b->read_count < READS_MAX && chunk_get_may_prefetch(b->request->gateway->data));
+    return b->read_count == 0 || (b->read_count < READS_MAX && chunk_get_may_prefetch(b->request->gateway->data) &&
+                                  (b->read_offset != b->extent.offset || !s3_limits_pace(b->request)));
 }
 
 static void start_reads(struct body_reader *b)
@@ -219,8 +222,13 @@ static int read_piece(struct body_reader *b, struct http_piece *out)
         b->read_count--;
         start_reads(b);
     }
-    if (rc == 0)
+    if (rc == 0) {
+        bool is_first = b->read_offset == b->extent.offset;
+
         b->read_offset += out->mem.n;
+        if (is_first)
+            start_reads(b);
+    }
     if (rc == DFS_ENOTFOUND && b->extent.bucket->binding != NULL)
         rc = locate_missing_needle(b);
     if (rc < 0 && rc != DFS_EAGAIN)

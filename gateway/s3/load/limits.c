@@ -167,11 +167,16 @@ static bool has_byte_limit(const struct s3_limit_wait *w)
     return throttles_limit_bytes(throttles, w->claims[0].name) || throttles_limit_bytes(throttles, w->claims[1].name);
 }
 
-size_t s3_limits_credit(struct s3_request *r, size_t wanted)
+bool s3_limits_pace(struct s3_request *r)
 {
     const struct s3_limit_wait *w = wait_of(r);
 
-    return w != NULL && has_byte_limit(w) ? min_u64(wanted, w->credit_bytes) : wanted;
+    return w != NULL && has_byte_limit(w);
+}
+
+size_t s3_limits_credit(struct s3_request *r, size_t wanted)
+{
+    return s3_limits_pace(r) ? min_u64(wanted, r->limit_wait->credit_bytes) : wanted;
 }
 
 size_t s3_limits_allow(struct s3_request *r, size_t wanted, void (*resume)(void *arg), void *arg)

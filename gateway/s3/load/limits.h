@@ -17,6 +17,8 @@ enum s3_admission {
 
 /* Charges one operation, and the first step of a body of at most `content_bytes`.  Once for each request. */
 enum s3_admission s3_limits_admit(struct s3_request *r, uint64_t content_bytes, s3_step *delayed);
+/* Whether -rate limits the body of a request that was admitted. */
+bool s3_limits_pace(struct s3_request *r);
 /* Returns how many of the `wanted` bytes, which is not 0, may move now.  After 0, resume() is called later, between s3_enter() and
  * s3_leave(), unless the request is freed first; it may have its response by then.  One wait at a time. */
 size_t s3_limits_allow(struct s3_request *r, size_t wanted, void (*resume)(void *arg), void *arg);
