@@ -37,7 +37,9 @@ struct pending_move {
     char from_uuid[40];
     uint32_t generation; /* the generation that the replica set had at the switch */
     bool source_removed; /* this move removed the source, which has therefore received no write since */
-    bool vouched;        /* the source is known to have missed no write, as long as the replica set has that generation */
+    /* The source is known to have no write that the copy lacks, as long as the replica set has that generation.  This is false only
+     * if the server has restarted, and could not establish it. */
+    bool vouched;
 };
 /* Describes the volume's pending move. Returns false if it has none. Any thread; does not block. */
 bool store_move_pending(struct store *s, uint32_t volume_id, struct pending_move *out);
