@@ -48,7 +48,8 @@ def until(condition):
 
 
 def first_commands(c):
-    follow(c, ('the benchmark right after the start', commands('README.md', 'Build, run and test', 2), r'Complete requests: +10000$'),
+    start = commands('README.md', 'Build, run and test', 1).splitlines(keepends=True)[0]
+    follow(c, ('the benchmark right after the start', start + commands('README.md', 'Build, run and test', 2), r'Complete requests: +10000$'),
            ('the server stops', 'kill %%; wait'))
 
 

@@ -154,8 +154,10 @@ class Page:
         return '\n'.join(lines + [f'{failure} has failed.\n' for failure in self.failures])
 
     def comparisons(self) -> list[headlines.Comparison]:
-        return [headlines.Comparison(f'{row.nodes} nodes, modelled', f"{LOADS[row.load][1]}, {SETUPS[row.setup]}; share of the platters' rate",
-                                     self.median(row, 'dfs'), {NAMES[PEER]: self.median(row, PEER)}, [NAMES[PEER]])
+        return [headlines.Comparison(f'{row.nodes} nodes with modelled disks',
+                                     f"{LOADS[row.load][1]}, {SETUPS[row.setup]}; share of the platters' rate",
+                                     self.median(row, 'dfs'), {NAMES[PEER]: self.median(row, PEER)}, [NAMES[PEER]],
+                                     is_one_run=len(self.runs[row, 'dfs']) == 1)
                 for row in ROWS if self.runs[row, 'dfs'] and self.runs[row, PEER]]
 
     def write(self):

@@ -3,7 +3,7 @@ import statistics
 from typing import NamedTuple
 
 import report
-from headlines import ONE_NODE, Comparison
+from headlines import LARGE_BLOBS, ONE_NODE, SMALL_BLOBS, Comparison
 
 OWN_CLIENT, OUR_CLIENT = 'SeaweedFS', 'SeaweedFS/dfs'
 SYSTEMS = {'dfs': 'dfs', 'baseline': 'baseline', OUR_CLIENT: 'SeaweedFS', OWN_CLIENT: 'SeaweedFS', 'floor': 'floor'}  # and their servers
@@ -37,6 +37,7 @@ TARGETS = {'1 write 1k-16': {'floor': 0.85}, '1 write 1k-100': {'floor': 0.75},
            '3 write 1k-16': {'floor': 0.55, OWN_CLIENT: 4.5}, '3 write 1k-100': {'floor': 0.55, OWN_CLIENT: 4.5},
            '3 read 1k-16': {OWN_CLIENT: 4.5}, '3 read 1k-100': {OWN_CLIENT: 4.5},
            '1 read 1m-16': {OWN_CLIENT: 2.2}, '3 read 1m-16': {OWN_CLIENT: 2.8}}
+HEADLINES = {'1 write 1k-16': SMALL_BLOBS, '1 write 1m-16': LARGE_BLOBS}  # the README's rows, by test_name()
 
 
 def test_name(nodes: int, load: Load, phase: str) -> str:
@@ -75,9 +76,10 @@ def table(r: report.Records, figure: str, compared: tuple[str, ...] = ()) -> str
 
 
 def comparisons(r: report.Records) -> list[Comparison]:
-    """The README compares systems under one client, and has no group for clusters that are not modelled."""
-    return [Comparison(ONE_NODE, f'Default settings: {title}; requests/s', r.figure(test, 'dfs', 'rate'), {'SeaweedFS': rate})
-            for nodes, title, test in rows(r) if nodes == 1 and 'steady' not in test and (rate := r.figure(test, OUR_CLIENT, 'rate'))]
+    """The README compares systems under one client."""
+    return [Comparison(ONE_NODE if nodes == 1 else f'{nodes} nodes', f'`dfs benchmark`, {title}; requests/s', r.figure(test, 'dfs', 'rate'),
+                       {'SeaweedFS': rate}, is_one_run=len(r.values(test, 'dfs', 'figures', 'rate')) == 1, headline=HEADLINES.get(test))
+            for nodes, title, test in rows(r) if 'steady' not in test and (rate := r.figure(test, OUR_CLIENT, 'rate'))]
 
 
 def text(r: report.Records) -> str:

@@ -321,9 +321,9 @@ def tables(records):
 def comparisons(records):
     """Only one node has peers."""
     r = report.Records(records)
-    return [headlines.Comparison(headlines.ONE_NODE, f'Virtual disk: {row}; requests/s', r.figure(('one', row), 'dfs', 'rate'),
+    return [headlines.Comparison(headlines.ONE_NODE, f'virtual disk, {row}; requests/s', r.figure(('one', row), 'dfs', 'rate'),
                                  {name: rate for name in ('nbdkit', 'Ceph') if (rate := r.figure(('one', row), name.lower(), 'rate'))},
-                                 ['Ceph'])
+                                 ['Ceph'], is_one_run=len(r.values(('one', row), 'dfs', 'figures', 'rate')) == 1)
             for row in (*LOADS, SCATTERED)]
 
 

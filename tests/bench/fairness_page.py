@@ -123,8 +123,8 @@ def tables(results: dict) -> str:
 
 def comparisons(results: dict) -> list[Comparison]:
     """Those of the rows that have a target."""
-    return [Comparison('three nodes, modelled', f'S3 under overload{", on slow links" * bool(SETUPS[name].link_mbit)}: {row.title} (one run)',
-                       row.of(systems.get('dfs', {})), {'MinIO': theirs}, ['MinIO'], less=row.at_most is not None)
+    return [Comparison('three nodes with modelled disks' + ' and slow links' * bool(SETUPS[name].link_mbit), f'S3 under overload, {row.title}',
+                       row.of(systems.get('dfs', {})), {'MinIO': theirs}, ['MinIO'], less=row.at_most is not None, is_one_run=True)
             for name, systems in results['figures'].items() for row in ROWS
             if row.target() and (theirs := row.of(systems.get('MinIO', {}))) is not None]
 

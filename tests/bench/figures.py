@@ -17,6 +17,7 @@ import time
 from typing import NamedTuple
 
 import figures_pages
+import report
 import results
 from results import ROOT
 from scale_page import PLOTTED
@@ -130,7 +131,7 @@ def main(sections: list[Section]) -> str | None:
     if not all(records.values()):
         return (f'No page was written. `make figures` measures what {directory} lacks. With OPTIONS=--allow-failures, it instead keeps '
                 'a section that has failed in part, for example because a peer is not installed.')
-    figures_pages.render(list(records.values()), o.top)
+    figures_pages.render(list(records.values()), report.output(os.path.join(o.build, 'dfs'), 'version'), o.top)
     print('The pages are written.')
     return None
 

@@ -63,7 +63,7 @@ def as_written(name: str, sections: list[Files]) -> Rendered:
 WRITERS = {'RESULTS.md': results, 'PRODUCTION.md': production, 'FAIRNESS.md': fairness, 'SCALE.md': scale}
 
 
-def render(records: list[dict], top: pathlib.Path) -> None:
+def render(records: list[dict], version: str, top: pathlib.Path) -> None:
     """Writes into bench/, the guide and README.md below `top`.  It exits, and writes nothing, unless all records are of one program."""
     if len({x['program'] for x in records}) != 1:
         raise SystemExit('these figures are not of one program: ' + ', '.join(f"{x['name']} {x['program']}" for x in records))
@@ -75,7 +75,7 @@ def render(records: list[dict], top: pathlib.Path) -> None:
         origin = f"[`make figures`](DESIGN.md#the-projects-own-measurements) measured this page on the program {own[0]['program']}.{failed}"
         files[page] = f'{files[page].rstrip()}\n\n{report.paragraph(origin)}\n'
         texts |= {f'bench/{name}': text for name, text in files.items() if text}
-    texts['README.md'] = headlines.with_table(pathlib.Path(ROOT, 'README.md').read_text(), compared)
+    texts['README.md'] = headlines.with_table(pathlib.Path(ROOT, 'README.md').read_text(), compared, version)
     listed = ''.join(f'| [bench/{page}](../bench/{page}) | {SUBJECTS[page]} |\n' for page in sorted(compared, key=list(SUBJECTS).index))
     texts[GUIDE] = headlines.replace_table(pathlib.Path(ROOT, GUIDE).read_text(), GUIDE_HEADER, GUIDE_HEADER + listed)
     for path, text in texts.items():

@@ -1,4 +1,4 @@
-"""The README's table: the reference workloads, a few other chosen loads, and the worst results of all pages."""
+"""The README's table: small and large blobs, one load of each other interface, and the worst result of all pages."""
 import json
 import math
 import pathlib
@@ -8,9 +8,11 @@ from typing import NamedTuple
 
 from report import text_of
 
-# The table has the worst result of each of these groups.  Every other setup is a modelled cluster, and those form the third group.
-ONE_NODE, SMALL_FILES = 'one node', 'three nodes, small files'
-HEADER = '| setup | load and unit | dfs | best peer that flushes every write | best peer of all |\n| --- | --- | --- | --- | --- |\n'
+ONE_NODE = 'one node'
+SMALL_BLOBS, LARGE_BLOBS, S3, FILE_SYSTEM, VIRTUAL_DISK = HEADLINES = 'Small blobs', 'Large blobs', 'S3', 'File system', 'Virtual disk'
+HEADER = '| load | dfs | best other system | ratio |\n| --- | --- | --- | --- |\n'
+ORIGIN = 'These figures were measured on '  # begins a line of the README
+FLUSHING_ON_REQUEST = 'nbdkit', 'CephFS'
 
 
 class Comparison(NamedTuple):
@@ -21,8 +23,8 @@ class Comparison(NamedTuple):
     peers: dict[str, float]  # by name
     flushing: Iterable[str] = ()  # the peers that flush every write before they respond
     less: bool = False  # less is better
-    is_headline: bool = False  # it is shown even if it is not the worst
-    is_reference: bool = False  # it stands for one of the reference workloads, which come first
+    is_one_run: bool = False
+    headline: str | None = None  # which of HEADLINES it stands for
 
     def lead_over(self, peer: str) -> float:
         over, under = (self.peers[peer], self.ours) if self.less else (self.ours, self.peers[peer])
@@ -32,16 +34,18 @@ class Comparison(NamedTuple):
         """How many times better dfs is than the best peer.  Infinite if there is no such ratio."""
         return min(map(self.lead_over, self.peers), default=math.inf)
 
-    def best_of(self, names: Iterable[str]) -> str:
-        """The figure is bold if it beats dfs."""
-        best = (min if self.less else max)((name for name in self.peers if name in names), key=self.peers.get, default=None)
-        if best is None:
-            return 'not measured'
-        figure = text_of(self.peers[best])
-        return f'{best}: **{figure}**' if self.lead_over(best) < 1 else f'{best}: {figure}'
+    def peer_cells(self) -> str:
+        """The best peer with its figure and whether it flushes, and the lead over it."""
+        if self.lead() == math.inf:
+            return 'not measured | -'
+        best = min(self.peers, key=self.lead_over)
+        flushes = 'flushes' if best in self.flushing else 'flushes on request' if best in FLUSHING_ON_REQUEST else 'does not flush'
+        return f'{text_of(self.peers[best])} ({best}, {flushes}) | {self.lead():.2f}'
 
-    def row(self, setup: str) -> str:
-        return f'| {setup} | {self.load} | {text_of(self.ours)} | {self.best_of(self.flushing)} | {self.best_of(self.peers)} |\n'
+    def row(self, title: str, page: str) -> str:
+        setup = f', on {self.setup}' * (self.setup != ONE_NODE)
+        remarks = ', less is better' * self.less + ' (one run)' * self.is_one_run
+        return f'| [{title}](bench/{page}){setup}: {self.load}{remarks} | {text_of(self.ours)} | {self.peer_cells()} |\n'
 
 
 def save(page, comparisons: Iterable[Comparison]) -> None:
@@ -50,16 +54,13 @@ def save(page, comparisons: Iterable[Comparison]) -> None:
 
 
 def table(pages: dict[str, list[Comparison]]) -> str:
-    """`pages` has the comparisons by the name of their page in bench/.  Each worst result links to its page."""
-    groups = {ONE_NODE: [], None: [], SMALL_FILES: []}
-    for page, comparisons in pages.items():
-        for x in comparisons:
-            if x.lead() < math.inf:
-                groups[x.setup if x.setup in groups else None].append((x, page))
-    worst = [min(group, key=lambda pair: pair[0].lead()) for group in groups.values() if group]
-    chosen = [x for comparisons in pages.values() for x in comparisons if x.is_headline and x not in (y for y, _ in worst)]
-    rows = [x.row(x.setup) for x in sorted(chosen, key=lambda x: not x.is_reference)]
-    return HEADER + ''.join(rows + [x.row(f'{x.setup}, [worst result](bench/{page})') for x, page in worst])
+    """`pages` has the comparisons by the name of their page in bench/.  Each row links to its page."""
+    found = [(x, page) for page, comparisons in pages.items() for x in comparisons]
+    rows = [x.row(title, page) for title in HEADLINES for x, page in found if x.headline == title]
+    if found:
+        worst, page = min(found, key=lambda pair: pair[0].lead())
+        rows.append(worst.row('Worst result', page))
+    return HEADER + ''.join(rows)
 
 
 def replace_table(document: str, header: str, new_table: str) -> str:
@@ -69,5 +70,10 @@ def replace_table(document: str, header: str, new_table: str) -> str:
     return document
 
 
-def with_table(readme: str, pages: dict[str, list[Comparison]]) -> str:
+def with_table(readme: str, pages: dict[str, list[Comparison]], version: str) -> str:
+    """`version` is what `dfs version` prints for the measured program."""
+    words = version.split()
+    readme, count = re.subn(f'(?m)^{ORIGIN}.*', f'{ORIGIN}version {words[1]}, commit {words[-1]}.', readme)
+    if count == 0:
+        raise SystemExit('no line of the README begins with: ' + ORIGIN)
     return replace_table(readme, HEADER, table(pages))

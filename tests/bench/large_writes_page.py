@@ -56,9 +56,10 @@ def measured_rows(saved: dict[str, report.Records]) -> list[tuple[report.Records
 
 
 def comparisons(saved: dict[str, report.Records]) -> list[Comparison]:
-    return [Comparison(TITLES[setup], f'Large writes: {row.title}; MiB/s', median(r, setup, row.name, 'dfs'),
+    return [Comparison(TITLES[setup], f'{row.title}; MiB/s', median(r, setup, row.name, 'dfs'),
                        {x: rate for x in peers_of(row) if (rate := median(r, setup, row.name, x))},
-                       ('MinIO', 'Ceph', 'nbdkit', *['SeaweedFS'] * (setup == 'three')))
+                       ('MinIO', 'Ceph', 'nbdkit', *['SeaweedFS'] * (setup == 'three')),
+                       is_one_run=len(values(r, setup, row.name, 'dfs', 'rate')) == 1)
             for r, setup, row in measured_rows(saved) if not row.reads]
 
 

@@ -119,8 +119,8 @@ class Figures:
     def comparison(self, row: Row, system: str) -> Comparison:
         load = f'{self.setup.title}: {row.title}' + ('' if system == DEPLOYED else f' ({name_of(system)})')
         peers = {name_of(peer): rate for peer in sorted(row.peers()) if (rate := self.median(row.name, peer))}
-        return Comparison('three nodes, modelled', f'{load}; per second', self.median(row.name, system), peers,
-                          tuple(map(name_of, FLUSHING_PEERS)))
+        return Comparison('three nodes with modelled disks', f'{load}; per second', self.median(row.name, system), peers,
+                          tuple(map(name_of, FLUSHING_PEERS)), is_one_run=len(self.values(row.name, system)) == 1)
 
     def unflushed_text(self):
         rates = [number(self.median('mount-write', system, 'synced')) for system in (DEPLOYED, 'moosefs')]

@@ -100,8 +100,8 @@ class Page:
                 continue
             ours, is_rate = statistics.median(values), row == 'streams' or line == 'writes a second'
             if row != 'reads' or ours > CROSSINGS_MAX[row]:
-                found.append(Comparison('several sites, modelled', f'{line}, from site {site}; {TITLES[row].partition(";")[0]}', ours,
-                                        {WEED: statistics.median(theirs)}, less=not is_rate))
+                found.append(Comparison('several sites with modelled links', f'{line}, from site {site}; {TITLES[row].partition(";")[0]}',
+                                        ours, {WEED: statistics.median(theirs)}, less=not is_rate, is_one_run=len(values) == 1))
         return found
 
     def results(self):

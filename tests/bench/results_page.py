@@ -14,7 +14,7 @@ import report
 import s3
 import s3_servers
 from block_devices import DFS_KINDS
-from headlines import ONE_NODE, Comparison
+from headlines import FILE_SYSTEM, ONE_NODE, S3, VIRTUAL_DISK, Comparison
 from kit.system import ROOT, WEED_VERSION
 from report import NAMES, Row, text_of
 from shared_mounts import MOOSEFS
@@ -29,12 +29,6 @@ other work, and is not compared. KB means 1,024 bytes, and MB 1,000,000.
 [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
 UNFLUSHED_MOUNTS = '`weed mount`', 'MooseFS'
 FLUSHING_PEERS = 'MinIO', 'ceph', 'nbdkit-fua', 'weed-fsync'  # like dfs, they flush every write before they respond
-# The README begins with one load of each reference workload.  These are their names there, by section and test.
-REFERENCE_HEADLINES = {('blobs', '1k'): "Blobs, SeaweedFS's load: write 1 KB, 16 connections",
-                       ('reference', 'write-16'): "Blobs, Ceph's load: write 4 MiB, 16 clients; MiB/s",
-                       ('disk_reference', 'randrw'): "Virtual disk, Sheepdog's load: four reads per write, 4 KiB, depth 10; IOPS",
-                       ('mount_reference', 'randwrite'): "Mount, CubeFS's load: random write 4 KiB, 16 processes",
-                       ('mount_reference', 'write 1'): "Mount, the load of Quobyte and BeeGFS: write 32 KiB, one thread"}
 
 
 class Line(NamedTuple):
@@ -43,7 +37,7 @@ class Line(NamedTuple):
     targets: Mapping[str | None, float] = {}  # ratios by peer; None stands for the best one
     field: str | None = None
     less: bool = False
-    headline: str | None = None  # its name in the README
+    headline: str | None = None  # the row of the README that it fills
     published: object = None
     publisher: str | None = None  # the system for which that figure was published
     unequal: tuple[str, ...] = ()  # peers that do other work in this load, so they are shown but not compared
@@ -73,7 +67,7 @@ TABLES = [
           CPU is the server's time for one request, with what it still does afterwards, and less is better.
           The floor is the same client against nginx, which checks no signature, computes no hash and does not flush.""",
           'requests/s', ('SeaweedFS', 'MinIO', 'Garage'),
-          [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2, 'S3: PUT 4 KiB, 64 clients'), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15),
+          [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2, S3), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15),
            *s3_lines('PUT 4 MiB', 'put-4m', 8, 1.6, 0.6), *s3_lines('GET 4 MiB', 'get-4m', 8, 2, 0.35),
            *s3_lines('list of 1,000', 'list', 4, None, 0.2), Line('peak MiB under the small loads', 'memory', {}, 'mib', True)],
           {'nginx': 'nginx'}),
@@ -90,7 +84,7 @@ TABLES = [
            Line('create, 16 processes', None, {None: 1}),
            *(Line(x, None, {None: 1})
              for x in ('unlink, 16 processes', 'create, 16 processes on 8 mounts', 'unlink, 16 processes on 8 mounts')),
-           Line('create, write 4 KiB, `fsync`, close', None, {None: 1}, headline='File system: create, write 4 KiB, `fsync`, close'),
+           Line('create, write 4 KiB, `fsync`, close', None, {None: 1}, headline=FILE_SYSTEM),
            *(Line(x, None, {None: 1}) for x in ('`stat`', 'open and read 4 KiB')),
            Line('random write 4 KiB and `fsync`', None, {None: 0.5}), Line('sequential write 128 KiB', 'write', {None: 1.5}),
            Line('sequential read 128 KiB', 'read', {None: 1})]),
@@ -102,8 +96,7 @@ TABLES = [
           dfs is `dfs server -nbd`, and the separate gateway is `dfs nbd` beside a `dfs server`.""",
           'requests/s', ('nbdkit', 'ceph'),
           [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 2.5}),
-           Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2},
-                headline='Virtual disk: random write 4 KiB, depth 32, a flush every 32'),
+           Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2}, headline=VIRTUAL_DISK),
            Line('random read 4 KiB, depth 32', 'read-4k', {'nbdkit': 0.5, 'ceph': 1}),
            Line('write 1 MiB', 'write-1m', {'nbdkit': 0.8, 'ceph': 1}),
            Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}),
@@ -193,7 +186,6 @@ class Result:
 
     def __init__(self, table, line, r):
         self.table, self.line = table, line
-        self.reference = REFERENCE_HEADLINES.get((table.section, line.test))
         found = {kind: values for kind in (*DFS_KINDS, *table.peers, *table.floors)
                  if (values := dict(r.values(line.test or line.what, kind, 'figures', line.field or table.field)))}
         compared = [set(values) for kind, values in found.items() if kind not in table.floors]
@@ -207,13 +199,6 @@ class Result:
     def ratio(self, kind, of='dfs'):
         return report.quotient(self.medians.get(of), self.medians.get(kind))
 
-    def headline(self) -> str:
-        """It omits the bare name of the publisher, because the row would seem to measure that system."""
-        name = self.reference or self.line.headline or f'{self.table.heading}: {self.line.what}'
-        if self.table.unit != 'load' and not self.line.less:
-            name += f'; {self.table.unit}'
-        return name if len(self.rounds.get('dfs', ())) != 1 else f'{name} (one run)'
-
     def beats_dfs(self, kind):
         ours, theirs = self.medians.get('dfs'), self.medians.get(kind)
         return None not in (ours, theirs) and (theirs < ours if self.line.less else theirs > ours)
@@ -223,10 +208,12 @@ class Result:
         return ('({})' if kind in self.line.unequal else '**{}**' if is_winner else '{}').format(text_of(self.medians.get(kind)))
 
     def comparison(self) -> Comparison:
-        """CephFS counts as flushing only in the loads that call `fsync` for each write."""
-        flushing = (*FLUSHING_PEERS, 'CephFS') if '`fsync`' in self.line.what else FLUSHING_PEERS
-        return Comparison(ONE_NODE, self.headline(), self.medians.get('dfs'), {name_of(kind): self.medians[kind] for kind in self.peers},
-                          tuple(map(name_of, flushing)), self.line.less, bool(self.reference or self.line.headline), bool(self.reference))
+        """Its name omits the publisher, because the row would seem to measure that system."""
+        load = self.line.what if self.line.headline else f'{self.table.heading}, {self.line.what}'
+        if self.table.unit != 'load' and not self.line.less:
+            load += f'; {self.table.unit}'
+        return Comparison(ONE_NODE, load, self.medians.get('dfs'), {name_of(kind): self.medians[kind] for kind in self.peers},
+                          tuple(map(name_of, FLUSHING_PEERS)), self.line.less, len(self.rounds.get('dfs', ())) == 1, self.line.headline)
 
     def ratio_text(self):
         if not self.peers or (ratio := self.ratio(self.peers[0])) is None:
@@ -314,4 +301,5 @@ def scorecard(saved):
 
 
 def comparisons(saved) -> list[Comparison]:
-    return [x.comparison() for table in TABLES for x in results_of(table, saved)]
+    """Those with the default options of a mount."""
+    return [x.comparison() for table in TABLES for x in results_of(table, saved) if '`writeback`' not in x.line.what]

@@ -138,8 +138,9 @@ class Page:
     def comparisons(self) -> list[Comparison]:
         def comparison(**where):
             peers = {NAMES[x]: self.median('share', system=x, **where) for x in self.values('system', **where) if x not in ('dfs', 'baseline')}
-            return Comparison(f'{where["cluster"]} nodes, modelled', f'{where["load"]}; share of what the {where["limit"]} allow',
-                              self.median('share', system='dfs', **where), peers, [NAMES[x] for x in FLUSHING_PEERS])
+            return Comparison(f'{where["cluster"]} nodes with modelled {where["limit"]}', f'{where["load"]}; share of what those allow',
+                              self.median('share', system='dfs', **where), peers, [NAMES[x] for x in FLUSHING_PEERS],
+                              is_one_run=sum({**where, 'system': 'dfs'}.items() <= x.items() for x in self.records) == 1)
         return [comparison(limit=x['limit'], cluster=x['cluster'], load=x['load'])
                 for x in self.records if x['system'] == 'dfs' and 'load' in x]
 

@@ -5,14 +5,13 @@ import statistics
 import tempfile
 
 import report
-from headlines import SMALL_FILES, Comparison
+from headlines import Comparison
 from production_page import number, ratio, table
 from results_page import peer_versions
 from small_files_loads import DIRECTORY_FILES, REST_S, SAMPLE_BYTES, START_REST_S
 from small_files_systems import SYSTEMS
 
 OURS = 'dfs', 'writeback'
-HEADLINE = 'tar'
 PAGE = """# Many small files
 
 `tests/bench/small_files.py` wrote this page. **All nodes and clients share one machine and its disk:**
@@ -94,11 +93,10 @@ class Page:
         return table(['load', *(SYSTEMS[x].title for x in systems), *(f'{SYSTEMS[x].title} / {SYSTEMS[peer].title}' for x in ours)], lines)
 
     def comparisons(self) -> list[Comparison]:
-        """MooseFS flushes nothing, so the headline has `writeback`.  The default options take part too, or the worst result would be a win."""
-        return [Comparison(SMALL_FILES, f'Mount: {row.title}{remark}; files/s', self.median(row, system, 'rate'),
-                           {SYSTEMS['moosefs'].title: theirs}, is_headline=(row.name, system) == (HEADLINE, 'writeback'))
-                for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate'))
-                for system, remark in (('dfs', ''), ('writeback', ', with `writeback`'))]
+        """Those with the default options of a mount."""
+        return [Comparison('three nodes', f'file system, {row.title}; files/s', self.median(row, 'dfs', 'rate'),
+                           {SYSTEMS['moosefs'].title: theirs}, is_one_run=len(self.figures[row.name, 'dfs', 'rate']) == 1)
+                for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate'))]
 
     def results(self):
         sections = {'Round trips that a program waits for, for each file': self.waits(),

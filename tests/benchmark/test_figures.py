@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`make figures` resumes, keeps programs apart, and chooses the README's worst rows from all pages.  A script that copies prepared records
+"""`make figures` resumes, keeps programs apart, and chooses the README's worst row from all pages.  A script that copies prepared records
 stands in for the measurements."""
 import contextlib
 import importlib
@@ -13,13 +13,13 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 sys.path.insert(0, os.path.join(sys.path[1], 'bench'))  # its results.py must hide that of tests/
+import defaults_page
 import figures
 import figures_pages
 import headlines
 import production
 import report
 import results
-import results_page
 from headlines import Comparison
 from kit.checks import Checks, arguments
 from kit.system import temp_dir
@@ -41,6 +41,8 @@ if os.path.exists(action := source + '/action'):
 ''')
 (home / 'build').mkdir()
 (home / 'build/main.o').write_text('one')
+(home / 'build/dfs').write_text('#!/bin/sh\necho version 1.2.3 linux amd64 commit abc\n')
+(home / 'build/dfs').chmod(0o755)
 sections = []
 
 
@@ -95,8 +97,14 @@ def published():
     return {path.name: path.read_text() for path in (home / 'top').rglob('*.*')}
 
 
-def worst_rows():
-    return re.findall(r'(?m)^\| ([^|]*), \[worst result\]\(bench/(\S+)\) \| [^|]* \| (\S+) \|', published()['README.md'])
+def readme_rows():
+    return published()['README.md'].partition(headlines.HEADER)[2].partition('\n\n')[0].splitlines()
+
+
+def worst_row():
+    """Its page, whether it is of one run, the figure of dfs, and the ratio."""
+    _, load, ours, _, ratio, _ = map(str.strip, readme_rows()[-1].split('|'))
+    return re.match(r'\[Worst result\]\(bench/(\S+)\)', load)[1], load.endswith('(one run)'), ours, ratio
 
 
 def options_of(section):
@@ -121,10 +129,14 @@ head = {'machine': MACHINE, 'peers': {}, 'program': 'x', 'scale': 1, 'began': 0,
 prepare('s3', 'RESULTS.md', {'s3.json': [head, *({'test': test, 'kind': kind, 'round': 0, 'figures': {'rate': rate}} for test, kind, rate in (
     ('put-4k', 'dfs', 900), ('put-4k', 'MinIO', 100), ('get-4k', 'dfs', 70), ('get-4k', 'MinIO', 100)))]})
 prepare_production(120)
-prepare_written('small_files', 'SMALL-FILES.md', Comparison(headlines.SMALL_FILES, 'rm', 655, {'MooseFS': 2591}))
+prepare_written('small_files', 'SMALL-FILES.md', Comparison('three nodes', 'rm', 655, {'MooseFS': 2591}))
 prepare_written('disk_speed', 'DISK-SPEED.md', Comparison(headlines.ONE_NODE, 'commits', 80, {'nbdkit': 100}))
 prepare('scale', 'SCALE.md', scale_run('12', {('dfs', 'S3 PUT'): 0.9, ('dfs', '4 keyed mounts: random write'): 0.5}))
 prepare('growth', 'SCALE.md', {'page.md': '\n## Rebuilds\n'})
+blobs = [{'test': f'{nodes} write {load}', 'kind': kind, 'round': number, 'figures': {'rate': rate}}
+         for nodes in (1, 3) for load, rounds in (('1k-16', 2), ('1k-100', 2), ('1m-16', 1)) for number in range(rounds)
+         for kind, rate in (('dfs', 600), (defaults_page.OUR_CLIENT, 400), (defaults_page.OWN_CLIENT, 100))]
+prepare_written('defaults', 'DEFAULTS.md', *defaults_page.comparisons(report.Records([{'nodes': [1, 3]}, *blobs])))
 prepare_others()
 names = [x.name for x in sections]
 
@@ -150,25 +162,29 @@ c.ok('one page has the runs of three sections', all(x in pages['SCALE.md'] for x
 c.equal('the guide lists the pages that were written', set(re.findall(r'(?m)^\| \[bench/(\S+)\]', pages['benchmarks.md'])),
         {x.page for x in sections})
 c.ok('a remark follows its rows to the controller', '## Writes on mounts' in pages['PRODUCTION.md'], pages['PRODUCTION.md'])
-c.ok('the README has its headline',
-     f'| one node | {results_page.TABLES[0].lines[0].headline}; requests/s (one run) | 900 |' in pages['README.md'])
-loads = {(table.section, line.test) for table in results_page.TABLES for line in table.lines}
-c.equal('each reference workload of the README is measured', set(results_page.REFERENCE_HEADLINES) - loads, set())
-chosen = [Comparison('', 'other', 2, {}, is_headline=True), Comparison('', 'reference', 2, {}, is_headline=True, is_reference=True)]
-c.equal('and comes first', re.findall(r'(\w+) \| 2', headlines.table({'': chosen})), ['reference', 'other'])
+c.equal('the README has the blobs, the other interfaces and the worst result', readme_rows(), [
+    '| [Small blobs](bench/DEFAULTS.md): `dfs benchmark`, write 1 KB, 16 connections; requests/s | 600 | 400 (SeaweedFS, does not flush) '
+    '| 1.50 |',
+    '| [Large blobs](bench/DEFAULTS.md): `dfs benchmark`, write 1 MB, 16 connections; requests/s (one run) | 600 '
+    '| 400 (SeaweedFS, does not flush) | 1.50 |',
+    '| [S3](bench/RESULTS.md): PUT 4 KiB, 64 clients; requests/s (one run) | 900 | 100 (MinIO, flushes) | 9.00 |',
+    '| [Worst result](bench/SMALL-FILES.md), on three nodes: rm | 655 | 2,591 (MooseFS, does not flush) | 0.25 |'])
+c.equal('it names the measured version', re.findall(f'{headlines.ORIGIN}(.*)', pages['README.md']), ['version 1.2.3, commit abc.'])
 c.equal('no figure is rounded to its target', [report.Row('', 1.3, *x).cells().split(' | ')[2:4] for x in (
     (1.298, False), (1.3, False), (1.302, True))], [['1.29', 'missed'], ['1.30', 'met'], ['1.31', 'missed']])
-c.ok('a peer that wins is bold', '| rm | 655 | not measured | MooseFS: **2,591** |' in pages['README.md'], pages['README.md'])
-small = headlines.SMALL_FILES, 'SMALL-FILES.md', '655'
-c.equal('the worst rows', worst_rows(), [('one node', 'RESULTS.md', '70'), ('three nodes, modelled', 'PRODUCTION.md', '120'), small])
-prepare_written('disk_speed', '', Comparison(headlines.ONE_NODE, 'wait', 30, {'nbdkit': 10}, less=True),
+prepare_written('disk_speed', '', Comparison(headlines.ONE_NODE, 'wait', 50, {'nbdkit': 10, 'Ceph': 40}, less=True),
                 Comparison(headlines.ONE_NODE, '', 1, {}))
-prepare_others(minio_share=2)
 c.equal('sections are repeated on request', make_figures('--only=disk_speed,peers'), (None, ['disk_speed', 'peers']))
-c.equal('other pages have worse rows', worst_rows(), [('one node', 'DISK-SPEED.md', '30'), ('5 nodes, modelled', 'SCALE.md', '0.8'), small])
-prepare_others(goodput=0.1)
+c.equal('a longer wait can be the worst result', worst_row(), ('DISK-SPEED.md', False, '50', '0.20'))
+prepare_production(30)
+make_figures('--only=production')
+c.equal('so can a load on three nodes', worst_row(), ('PRODUCTION.md', True, '30', '0.15'))
+prepare_others(minio_share=8)
+make_figures('--only=peers')
+c.equal('or on more', worst_row(), ('SCALE.md', True, '0.8', '0.10'))
+prepare_others(goodput=0.05)
 make_figures('--only=fairness')
-c.equal('and so has that on overload', worst_rows()[1], ('three nodes, modelled', 'FAIRNESS.md', '0.1'))
+c.equal('or overload', worst_row(), ('FAIRNESS.md', True, '0.05', '0.05'))
 
 # ---- programs ----
 

@@ -26,7 +26,9 @@ def follow(c, script):
 
 
 def the_readme_begins_with_all_interfaces(c):
-    text = follow(c, commands('README.md', 'Build, run and test', 1) + './dfs nbd ls; ./dfs fs ls; aws s3 ls')
+    text = follow(c, commands('README.md', 'Build, run and test', 1) + commands('README.md', 'Build, run and test', 2) +
+                  './dfs nbd ls; ./dfs fs ls; aws s3 ls; ./dfs umount home')
+    c.equal('the benchmark writes and reads on that server', re.findall(r'(?m)^Complete requests: +(\d+)$', text), ['10000'] * 2)
     c.equal('the disk, the file system and the bucket are listed', re.findall(r'(?m)^(?:[\d :-]* )?(vm1|home|photos)\b', text)[-3:],
             ['vm1', 'home', 'photos'])
 
