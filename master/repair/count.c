@@ -358,13 +358,15 @@ static bool move_is_over(const struct work_item *item, const struct condition *c
 }
 
 /* Whether the set looks like that of a volume that was created on a majority of its placement.  Such a volume has never had its
- * other replicas, so there is none to wait for.  An empty one on a server that was left out of the first set does not count. */
+ * other replicas, so there is none to wait for.  A replica outside the set does not count if it is mounted or being opened,
+ * because it is here already.  It was left out of the first set, or has returned after it was given up. */
 static bool may_be_created_degraded(const struct set_view *s)
 {
     uint32_t count = 0;
 
     FOREACH_REPLICA (replica, s)
-        count += replica->role != ROLE_OUTSIDE || replica->replica == NULL || replica->replica->file_count != 0;
+        count += replica->role != ROLE_OUTSIDE ||
+                 (replica->replica == NULL && replica->report->state != DFS_PB__REPLICA_STATE__REPLICA_UNVERIFIED);
     return (s->set.flags & SET_MAY_DEGRADE) != 0 && s->required <= count && count < s->wanted;
 }
 
