@@ -370,6 +370,7 @@ class Trial:
             else:
                 s.extras.remove(node)
                 s.volume_nodes.append(node)
+        self.correct_clocks()
         self.soon('nothing waits for a firewall that is gone', self.status_faults)
 
     # ---- absences ----
