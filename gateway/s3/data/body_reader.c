@@ -127,8 +127,8 @@ static void on_within_limits(void *arg)
     on_chunk_ready(b);
 }
 
-/* Whether to request another chunk now.  Under a limit, the second waits for the first piece of the first.  A volume server verifies
- * an uncached chunk in full before it responds, so on a busy disk two at once would double the wait for the status. */
+/* Whether to request another chunk now.  Under a limit, the second waits until the first has begun to arrive.  A volume server
+ * verifies an uncached chunk in full before it responds, so on a busy disk two at once would double the wait for the status. */
 static bool wants_read(const struct body_reader *b)
 {
     if (b->error != S3_OK || b->offset >= b->end || b->chunk_count == 0)
