@@ -249,8 +249,8 @@ void sock_close(struct sock *s, bool reset)
 {
     if (s->fd == -1)
         return;
+    sock_wait_send(s, false);  /* first, because a layer may then activate recv_event */
     event_del(&s->recv_event); /* also if only sock_recv_soon() activated it */
-    sock_wait_send(s, false);
     if (reset) {
         struct linger now = {.l_onoff = 1, .l_linger = 0};
         setsockopt(s->fd, SOL_SOCKET, SO_LINGER, &now, sizeof now);

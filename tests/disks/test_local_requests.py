@@ -154,6 +154,19 @@ def a_slow_local_disk_does_not_stop_the_loop(c):
         c.ok('later reads avoid the disk', reads_are_right(client) and time.monotonic() - began < 1)
 
 
+def clients_may_leave_during_their_reads(c):
+    """The responses exceed the buffer of a connection in memory, so it is closed while the server waits to send."""
+    with add_nbd(S3Server(o.dfs, env={'MALLOC_PERTURB_': '165'})).up() as node:
+        filled_disk(node).close()
+        for count in range(1, 17):
+            with attach(node) as client:
+                for i in range(count):
+                    client.submit(READ, i * 64 * BLOCK, 50 * BLOCK)
+        with attach(node) as client:
+            c.ok('the disk is still served', reads_are_right(client))
+        c.equal('the exit status', node.end(), 0)
+
+
 def a_stop_under_load_loses_nothing(c):
     with add_nbd(S3Server(o.dfs)).up() as node:
         with filled_disk(node) as client:
@@ -192,6 +205,6 @@ def work_on_a_disk_outlasts_the_gateways(c):
 
 
 run_cases(checks, [one_node_needs_no_socket, the_key_and_the_tenant_count, large_writes_to_peers_stay_with_the_servers_loops,
-                   a_damaged_local_replica_is_passed_over, a_slow_local_disk_does_not_stop_the_loop, a_stop_under_load_loses_nothing,
-                   work_on_a_disk_outlasts_the_gateways])
+                   a_damaged_local_replica_is_passed_over, a_slow_local_disk_does_not_stop_the_loop,
+                   clients_may_leave_during_their_reads, a_stop_under_load_loses_nothing, work_on_a_disk_outlasts_the_gateways])
 checks.done()
