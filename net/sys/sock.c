@@ -337,8 +337,13 @@ ssize_t sock_peek(struct sock *s)
     return sock_peek_bytes(s, &byte, 1);
 }
 
+/* Without a descriptor, the peer's end shows only after the bytes before it were received or discarded. */
 enum sock_peer sock_peer(struct sock *s)
 {
+    if (s->fd == SOCK_NO_DESCRIPTOR) {
+        ssize_t n = sock_peek(s);
+        return n == 0 ? SOCK_PEER_ENDED : n == -1 && errno != EAGAIN ? SOCK_PEER_GONE : SOCK_PEER_SENDS;
+    }
     struct pollfd p = {.fd = s->fd, .events = POLLRDHUP};
     if (poll(&p, 1, 0) <= 0)
         return SOCK_PEER_SENDS;

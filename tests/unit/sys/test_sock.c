@@ -10,6 +10,7 @@
 
 #include "net/sys/loop.h"
 #include "net/sys/sock.h"
+#include "net/sys/sock_pair.h"
 
 #define WAIT_MS 10000
 #define FILE_BYTES (3200u << 10)
@@ -107,6 +108,22 @@ static void test_ends(void **)
     assert_int_equal(sock_recv(&dialed, &byte, 1), -1);
     assert_int_equal(errno, ECONNRESET);
     assert_int_equal(sock_send(&dialed, "x", 1), -1); /* and no signal */
+}
+
+static void test_ends_in_memory(void **)
+{
+    for (int reset = 0; reset < 2; reset++) {
+        struct sock client, server;
+        sock_init(&client, loop_base(loop), SOCK_NO_DESCRIPTOR, on_recv, on_send, loop);
+        sock_init(&server, loop_base(loop), SOCK_NO_DESCRIPTOR, on_recv, on_send, loop);
+        assert_true(sock_pair_join(&client, &server));
+        assert_int_equal(sock_peer(&server), SOCK_PEER_SENDS);
+        assert_int_equal(sock_send(&client, "unread", reset ? 6 : 0), reset ? 6 : 0);
+        assert_int_equal(sock_peer(&server), SOCK_PEER_SENDS);
+        sock_close(&client, reset);
+        assert_int_equal(sock_peer(&server), reset ? SOCK_PEER_GONE : SOCK_PEER_ENDED);
+        sock_close(&server, false);
+    }
 }
 
 static void test_refused(void **)
@@ -243,6 +260,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         T(test_bytes),
         T(test_ends),
+        T(test_ends_in_memory),
         T(test_refused),
         T(test_interrupted),
         T(test_file),
