@@ -14,6 +14,7 @@
 #include "net/listener.h"
 #include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk_ring.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_call.h"
 #include "net/sys/thread.h"
@@ -537,8 +538,10 @@ static int attach_loop(struct volume_server *s, struct loop *loop)
 static void on_attach(struct loop_call *call, void *arg)
 {
     struct volume_server *s = arg;
-    if (loop_index(loop_current()) >= (int)s->node.o.loops)
+    if (loop_index(loop_current()) >= (int)s->node.o.loops) {
         thread_lower_priority();
+        disk_ring_forgo(); /* a load keeps its turn at the disk until its loop runs, so other clients would wait for this thread */
+    }
     loop_call_end(call, attach_loop(s, loop_current()));
 }
 

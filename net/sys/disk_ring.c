@@ -25,7 +25,7 @@ static thread_local struct {
     struct event event;
     LIST_HEAD(, disk_load) loads;
     uint32_t running_count; /* of ranges */
-    bool is_open;
+    bool is_open, is_unwanted;
 } ring;
 
 static atomic_bool is_forbidden;
@@ -118,10 +118,15 @@ static bool open_ring(void)
     return ring.is_open;
 }
 
+void disk_ring_forgo(void)
+{
+    ring.is_unwanted = true;
+}
+
 bool disk_load_start(struct disk_load *l, const struct disk_range *ranges, uint32_t count)
 {
     CHECK(count >= 1 && count <= DISK_LOAD_RANGES_MAX);
-    if (is_forbidden || ring.running_count + count > RING_ENTRIES || (!ring.is_open && !open_ring()))
+    if (is_forbidden || ring.is_unwanted || ring.running_count + count > RING_ENTRIES || (!ring.is_open && !open_ring()))
         return false;
     l->running_count = count;
     l->missing_bytes = 0;

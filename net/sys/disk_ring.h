@@ -36,6 +36,9 @@ struct disk_load {
  * for that.  The caller must also keep loads apart from disk_truncate() and disk_punch_hole().  It may block. */
 bool disk_ring_prepare(int fd);
 
+/* Lets no load start on the calling thread from now on. */
+void disk_ring_forgo(void);
+
 /* Starts to load 1 to DISK_LOAD_RANGES_MAX ranges.  The kernel gets them after the events of this step, with one call for all
  * loads.  Returns false, and has done nothing, if the loop has no ring or no room in it.  Loop thread. */
 bool disk_load_start(struct disk_load *l, const struct disk_range *ranges, uint32_t count);

@@ -12,7 +12,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import ask, metric, ring_reads
+from kit.client import Client, ask, metric, ring_reads
 from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks
 from kit.wait import wait_for
@@ -28,9 +28,9 @@ LISTED = b''.join(DATA[first:][:BLOCK] for first in FIRSTS)
 
 
 @contextlib.contextmanager
-def cold_server(reads='fast', servers=1):
+def cold_server(reads='fast', servers=1, options=()):
     """Yields a cluster, its first server, whose page cache misses, and that server's disk."""
-    s = ReplicaCluster(o.dfs, servers=servers, server_options=[f'-diskReads={reads}'])
+    s = ReplicaCluster(o.dfs, servers=servers, server_options=[f'-diskReads={reads}', *options])
     server = s.volume_nodes[0]
     disk = simulation.disk_at(server.directory)
     with s.up():
@@ -86,6 +86,15 @@ def a_disk_that_seeks_keeps_the_pool(c):
         c.equal('a blob', counted(server, put_blob(s, server)), (DATA[:BLOCK], False))
 
 
+def a_low_priority_loop_keeps_the_pool(c):
+    with cold_server(options=['-clientConnections=8']) as (s, server, _), contextlib.ExitStack() as stack:
+        target = put_blob(s, server)
+        c.equal('a client within its limit', counted(server, target), (DATA[:BLOCK], True))
+        for _ in range(8):
+            stack.enter_context(contextlib.closing(Client(server.volume)))('GET', '/healthz')
+        c.equal('a client over its limit', counted(server, target), (DATA[:BLOCK], False))
+
+
 def the_pool_takes_what_the_rings_have_no_room_for(c):
     with cold_server() as (s, server, disk), concurrent.futures.ThreadPoolExecutor(4) as pool:
         _, target = put_segment(s, server)
@@ -135,7 +144,7 @@ def a_server_stops_while_its_loads_hang(c, heals):
         c.ok('the reads were still open', 'connections open' in server.log_text())
 
 
-run_cases(checks, [only_short_reads_use_the_ring, a_disk_that_seeks_keeps_the_pool, the_pool_takes_what_the_rings_have_no_room_for,
-                   a_failed_load_goes_to_a_peer, a_loop_goes_on_while_its_loads_hang, (a_server_stops_while_its_loads_hang, True),
-                   (a_server_stops_while_its_loads_hang, False)])
+run_cases(checks, [only_short_reads_use_the_ring, a_disk_that_seeks_keeps_the_pool, a_low_priority_loop_keeps_the_pool,
+                   the_pool_takes_what_the_rings_have_no_room_for, a_failed_load_goes_to_a_peer, a_loop_goes_on_while_its_loads_hang,
+                   (a_server_stops_while_its_loads_hang, True), (a_server_stops_while_its_loads_hang, False)])
 checks.done()
