@@ -11,8 +11,9 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.network import Namespaces
+from kit.page_cache import can_use_ring, drop_pages
 from kit.release import released_program, version_of
-from kit.system import ROOT, run, temp_dir
+from kit.system import ROOT, Unsupported, run, temp_dir
 from kit.systemd.container import Container, output
 from kit.systemd.deployment import released_package
 from kit.wait import PATIENCE_S, wait_for
@@ -88,6 +89,32 @@ def it_serves_all_interfaces(c):
         use_all_interfaces(c, node, '/usr')
 
 
+def its_service_reads_on_the_ring_and_without_a_socket(c):
+    """Of the container's directories, only /var/lib is on a disk.  -diskReads keeps the result apart from that disk's speed."""
+    def counter(name):
+        text = node.type('curl -sSf http://127.0.0.1:8080/metrics')
+        return float(re.search(rf'^dfs_volume_{name}_total\S* (\S+)', text, re.M)[1])
+
+    def read_cold():
+        for path in node.path('/var/lib/dfs').glob('*.dat'):
+            if path.stat().st_size:  # a new volume is empty for a moment
+                drop_pages(path)
+        node.type('nbdcopy --request-size=4096 nbd://127.0.0.1/vm - | cmp a')
+        return counter('ring_reads') > 0
+
+    if not can_use_ring():
+        raise Unsupported('it needs io_uring, and temporary files on ext4')
+    with Namespaces() as network:
+        node = Container(network)
+        shutil.copy(PACKAGE, node.path('/srv/new.deb'))
+        node.type(r"""dpkg -i new.deb; printf '[common]\ndir = /var/lib/dfs\nnbd = true\n[volume]\ndiskReads = fast\n' >/etc/dfs/dfs.ini
+                      systemctl start dfs-server; head -c 1M /dev/urandom >a; dfs nbd create vm -size 1m; nbdcopy a nbd://127.0.0.1/vm""")
+        before = counter('local_requests')
+        wait_for('reads on the ring', read_cold)
+        c.ok('requests without a socket', counter('local_requests') > before)
+        c.ok('the log does not miss the ring', 'io_uring is not available' not in node.type('journalctl -u dfs-server'))
+
+
 def an_installation_under_a_prefix_does_so_too(c):
     """The steps are those of docs/operating.md."""
     with Namespaces() as network:
@@ -129,5 +156,6 @@ try:
 except LookupError as why:
     checks.skip_all(why)
 run_cases(checks, [lintian_finds_nothing, it_names_its_release, no_link_is_dead, backtraces_have_names, it_serves_all_interfaces,
-                   an_installation_under_a_prefix_does_so_too, it_upgrades_the_last_release])
+                   its_service_reads_on_the_ring_and_without_a_socket, an_installation_under_a_prefix_does_so_too,
+                   it_upgrades_the_last_release])
 checks.done()

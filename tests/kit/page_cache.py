@@ -3,8 +3,10 @@ import ctypes
 import mmap
 import os
 import pathlib
+import struct
 
-from kit.system import temp_dir
+from kit import seccomp
+from kit.system import run, temp_dir
 
 
 def cached_bytes(path):
@@ -28,3 +30,12 @@ def require_eviction(checks):
     probe.write_bytes(os.urandom(1 << 20))
     if not drop_pages(probe):
         checks.skip_all('the file system of temporary files keeps its pages in memory')
+
+
+def can_use_ring() -> bool:
+    """Whether temporary files are on ext4, and this process can open a ring with IORING_SETUP_COOP_TASKRUN."""
+    if not seccomp.IS_SUPPORTED or run(['findmnt', '-no', 'FSTYPE', '-T', temp_dir()])[1].split()[-1] != 'ext4':
+        return False
+    parameters = ctypes.create_string_buffer(struct.pack('III', 0, 0, 1 << 8), 120)
+    fd = ctypes.CDLL(None).syscall(seccomp.CALLS['io_uring_setup'][0], 1, parameters)
+    return fd != -1 and os.close(fd) is None

@@ -1,13 +1,11 @@
 #!/usr/bin/env python3
 """A server uses io_uring where it may, and works where a seccomp filter forbids it.  The cases depend on the real kernel.
 scale: every"""
-import ctypes
 import errno
 import os
 import pathlib
 import random
 import re
-import struct
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -15,8 +13,8 @@ from kit import seccomp
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, metric, ring_reads
 from kit.node import Server
-from kit.page_cache import drop_pages, require_eviction
-from kit.system import ROOT, run, temp_dir
+from kit.page_cache import can_use_ring, drop_pages, require_eviction
+from kit.system import ROOT
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -24,16 +22,7 @@ checks = Checks()
 require_eviction(checks)
 BLOBS = [random.Random(seed_of(f'blob {size}')).randbytes(size) for size in (1, 4096, 60000)]
 NO_RING = 'io_uring is not available'
-
-
-def has_ring():
-    """Whether this process can open a ring with IORING_SETUP_COOP_TASKRUN."""
-    parameters = ctypes.create_string_buffer(struct.pack('III', 0, 0, 1 << 8), 120)
-    fd = ctypes.CDLL(None).syscall(seccomp.CALLS['io_uring_setup'][0], 1, parameters)
-    return fd != -1 and os.close(fd) is None
-
-
-if not seccomp.IS_SUPPORTED or not has_ring() or run(['findmnt', '-no', 'FSTYPE', '-T', temp_dir()])[1].split()[-1] != 'ext4':
+if not can_use_ring():
     checks.skip_all('it needs io_uring, and temporary files on ext4')
 
 
