@@ -192,6 +192,10 @@ struct file_load file_load_start(int fd, uint64_t pos, uint64_t bytes);
 /* Returns the number of bytes, a negated errno, or -EINPROGRESS if the caller must ask again at due_ns. */
 int file_load_result(struct file_load *l);
 
+/* Lets the load go on without its ring, as Linux does: the next read of those bytes waits for it, and needs no request of its own.
+ */
+void file_load_abandon(const struct file_load *l);
+
 /* Sets the times of a file to the virtual clock (preload_machine.c). */
 void file_touch(int fd);
 

@@ -335,6 +335,15 @@ struct file_load file_load_start(int fd, uint64_t pos, uint64_t bytes)
     return (struct file_load){fd, pos, bytes, due_ns};
 }
 
+void file_load_abandon(const struct file_load *l)
+{
+    struct disk_capacity *c = capacity_of(l->fd);
+
+    if (c != NULL)
+        c->prefetches[c->prefetch_count++ % PREFETCHES_MAX] =
+            (struct prefetch){inode_of(l->fd), l->pos, l->pos + l->bytes, l->due_ns, true};
+}
+
 int file_load_result(struct file_load *l)
 {
     struct disk_capacity *c = capacity_of(l->fd);

@@ -61,8 +61,12 @@ EXPORT int io_uring_queue_init(unsigned entries, struct io_uring *uring, unsigne
 
 EXPORT void io_uring_queue_exit(struct io_uring *uring)
 {
+    struct ring *r = ring_of(uring);
+
+    for (const struct ring_read *read = r->reads; read < r->reads + r->read_count; read++)
+        file_load_abandon(&read->load);
     close(uring->ring_fd);
-    free(ring_of(uring));
+    free(r);
 }
 
 EXPORT int io_uring_submit(struct io_uring *uring)

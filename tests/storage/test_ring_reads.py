@@ -144,7 +144,24 @@ def a_server_stops_while_its_loads_hang(c, heals):
         c.ok('the reads were still open', 'connections open' in server.log_text())
 
 
+def a_stop_does_not_read_twice(c):
+    """The pool takes over the load of a loop that ends, and waits for the same request to the disk."""
+    size = 64 << 10
+    with cold_server() as (s, server, disk), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        target = put_blob(s, server, size)
+        server.end()
+        server.start('-stopTimeout=0', '-preStopSeconds=0').wait_loaded()
+        s.wait('the ring', lambda: counted(server, target)[1])
+        disk.set_capacity(500, RATE)
+        before = disk.read_bytes()
+        pool.submit(ask, server.volume, target)
+        time.sleep(0.1)
+        c.equal('the exit status', server.end(), 0)
+        c.ok('the read was still open', 'connections open' in server.log_text())
+        c.equal('the disk has read the blob once', (disk.read_bytes() - before) // size, 1)
+
+
 run_cases(checks, [only_short_reads_use_the_ring, a_disk_that_seeks_keeps_the_pool, a_low_priority_loop_keeps_the_pool,
                    the_pool_takes_what_the_rings_have_no_room_for, a_failed_load_goes_to_a_peer, a_loop_goes_on_while_its_loads_hang,
-                   (a_server_stops_while_its_loads_hang, True), (a_server_stops_while_its_loads_hang, False)])
+                   (a_server_stops_while_its_loads_hang, True), (a_server_stops_while_its_loads_hang, False), a_stop_does_not_read_twice])
 checks.done()
