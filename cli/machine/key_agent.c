@@ -41,6 +41,7 @@ struct agent {
     uint64_t confirmed;        /* the generation that it reports */
     uint64_t spare_generation; /* that it has written to the spare path */
     uint64_t report_ms;        /* of the next report, while it has no key pair */
+    uint64_t unmarked_dir;     /* unmarked_dir_id() when the file was last intact */
     char trouble[JOIN_WHY_MAX], logged[JOIN_WHY_MAX];
     struct grant grant;
     struct master_call call;
@@ -94,6 +95,17 @@ static bool is_dir_in_use(const char *path)
     return false;
 }
 
+/* Identifies the directory of the file if no daemon has marked it, and returns 0 otherwise.  That is the case for the -mdir of a
+ * node that only stores.  An empty mount point in its place has another id. */
+static uint64_t unmarked_dir_id(void)
+{
+    char copy[PATH_MAX];
+    struct stat st;
+
+    snprintf(copy, sizeof copy, "%s", dfs_key_path());
+    return !is_dir_in_use(copy) && disk_stat(dirname(copy), &st) == 0 ? rand_mix64(st.st_dev) ^ st.st_ino : 0;
+}
+
 /* Either copy lets the daemon start, so a failed disk does not stop a rotation. */
 static bool store_spare(struct agent *a)
 {
@@ -140,12 +152,16 @@ static void take_other(struct agent *a, bool is_stored)
 static void compare_file(struct agent *a)
 {
     int rc = dfs_key_read(dfs_key_path(), &a->other);
+    uint64_t unmarked_dir = options.is_daemon ? unmarked_dir_id() : 0;
+    bool is_same_dir = unmarked_dir != 0 && unmarked_dir == a->unmarked_dir;
 
+    if (rc == 0)
+        a->unmarked_dir = unmarked_dir;
     if (rc == 0 && a->other.shared.generation > a->own.shared.generation)
         take_other(a, true);
     else if (rc == 0 && a->other.shared.generation == a->own.shared.generation)
         a->confirmed = a->own.shared.generation;
-    else if (options.is_daemon && (a->confirmed != a->own.shared.generation || is_dir_in_use(dfs_key_path())))
+    else if (options.is_daemon && (a->confirmed != a->own.shared.generation || is_same_dir || is_dir_in_use(dfs_key_path())))
         store(a);
     store_spare(a);
 }

@@ -119,6 +119,20 @@ def node_tokens_make_three_masters(c):
         c.equal('the roles', roles, ['master', 'master', 'storage'])
 
 
+def a_node_that_only_stores_restores_its_file(c):
+    """No master marks its -mdir as in use.  An empty directory in its place may be a mount point without its disk."""
+    with KeyedCluster(o.dfs, masters=1, servers=0).up() as s:
+        s.extras.append(node := Node(o.dfs, 'joiner', 'server', env=NO_LOCAL_KEY))
+        node.options.append('-join=' + s.token('storage'))
+        node.start().wait('its volume server', lambda: ask(node.volume, '/healthz')[0] == 200)
+        os.unlink(key_path(node))
+        s.wait('the file', lambda: key_of(node))
+        os.rename(node.mdir, node.mdir + '.away')
+        os.mkdir(node.mdir)
+        time.sleep(10)
+        c.equal('an empty directory in its place', os.listdir(node.mdir), [])
+
+
 def a_lost_file_opens_nothing(c):
     with KeyedCluster(o.dfs, masters=3, servers=2).up() as s:
         fid, node, master = s.put(b'kept', '001'), s.volume_nodes[0], s.followers()[0]
@@ -225,7 +239,7 @@ def a_machine_of_another_cluster_is_rejected(c):
 
 checks = Checks()
 run_cases(checks, [one_machine_needs_no_token, a_token_has_a_count_and_a_lifetime, a_join_that_crashed_is_repeated,
-                   node_tokens_make_three_masters, a_lost_file_opens_nothing, a_gateway_needs_its_file_too, a_second_disk_has_a_copy,
-                   a_lost_log_is_listed_again, a_stranger_gets_nothing, a_rejected_token_leaves_no_role,
-                   a_machine_of_another_cluster_is_rejected], at_once=1)
+                   node_tokens_make_three_masters, a_node_that_only_stores_restores_its_file, a_lost_file_opens_nothing,
+                   a_gateway_needs_its_file_too, a_second_disk_has_a_copy, a_lost_log_is_listed_again, a_stranger_gets_nothing,
+                   a_rejected_token_leaves_no_role, a_machine_of_another_cluster_is_rejected], at_once=1)
 checks.done()
