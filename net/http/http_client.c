@@ -383,7 +383,7 @@ static void on_offer_timeout(struct wheel_node *node)
 }
 
 /* A burst of small calls would make a TLS handshake each, for connections that close as soon as one is multiplexed.  So the first
- * call makes the offer, and the others wait for it.  Returns whether this one waits. */
+ * call makes the offer, and the others wait for it, and longer where CPU time is scarce.  Returns whether this one waits. */
 static bool await_offer(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
@@ -393,9 +393,11 @@ static bool await_offer(struct http_call *call)
     if (!call->multiplex || call->fresh || peer->mux != NULL || !uses_tls)
         return false;
     if (now_ms >= peer->next_offer_ms) {
+        uint64_t grace_ms = client_peer_grace_ms(peer);
+
         peer->offer = call;
-        peer->next_offer_ms = now_ms + OFFER_EVERY_MS;
-        wheel_set(&call->client->wheel, &peer->offer_timeout, OFFER_WAIT_MS);
+        peer->next_offer_ms = now_ms + OFFER_EVERY_MS + grace_ms;
+        wheel_set(&call->client->wheel, &peer->offer_timeout, (uint32_t)(OFFER_WAIT_MS + grace_ms));
     }
     return peer->offer != NULL && peer->offer != call;
 }
