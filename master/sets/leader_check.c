@@ -19,6 +19,9 @@
 #define TICK_MS           200u
 /* The pause after a check, unless the leader asks for the next.  A leader that is busy may be suspected all the time. */
 #define PAUSE_MS          2000u
+/* While CPU time is short, the checks of one master begin so many graces apart, also after one was discarded.  A busy master often
+ * counts as down for a moment, and the handshakes of a new check after each such moment would keep it busy. */
+#define SPACING_GRACES    3u
 #define DOUBT_MS          400u
 /* A loop that was this late cannot tell whose fault a timeout is. */
 #define LATE_MS           1000u
@@ -148,7 +151,9 @@ static void start_check(struct target *t, const struct raft_member *member, cons
 static void step_target(struct target *t, const struct raft_member *member, const struct raft_view *v)
 {
     bool is_checkable = can_be_checked(member, t->is_due);
-    bool is_rested = loop_now_ms(t->owner->loop) >= t->ended_ms + PAUSE_MS + cpu_shortage_grace_ms();
+    uint64_t now_ms = loop_now_ms(t->owner->loop), grace_ms = cpu_shortage_grace_ms();
+    bool is_rested = now_ms >= t->ended_ms + PAUSE_MS + grace_ms;
+    bool is_spaced = now_ms >= t->began_ms + SPACING_GRACES * grace_ms;
 
     if (!is_checkable || t->owner->self->draining || t->id != member->id || t->incarnation != member->incarnation)
         discard(t);
@@ -157,7 +162,7 @@ static void step_target(struct target *t, const struct raft_member *member, cons
     t->incarnation = member->incarnation;
     if (v->check_round_ms == 0 && !has_failed(t))
         t->result = (struct check_result){0}; /* nobody needs it, and it would lengthen every status */
-    if (is_checkable && !t->owner->self->draining && t->check == NULL &&
+    if (is_checkable && !t->owner->self->draining && t->check == NULL && is_spaced &&
         (v->check_round_ms > t->result.round_ms || (is_rested && (t->is_suspected || t->is_due || has_failed(t)))))
         start_check(t, member, v);
 }

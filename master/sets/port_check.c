@@ -18,6 +18,7 @@ struct port {
     bool has_passed;
     bool is_calling;
     uint64_t called_ms; /* when the call began; for HTTP, when it last lacked a connection */
+    uint64_t again_ms;  /* no call begins earlier; each costs the other master a handshake */
     /* The connection without data.  The kernel establishes it, but only the master's loop closes it. */
     struct sock bare;
     uint32_t bare_attempts;
@@ -136,8 +137,9 @@ static void step_port(struct port_check *c, struct port *p, int (*call)(struct p
 
     if (p->has_passed)
         return;
-    if (!p->is_calling) {
+    if (!p->is_calling && now_ms >= p->again_ms) {
         p->called_ms = now_ms;
+        p->again_ms = now_ms + cpu_shortage_grace_ms();
         p->is_calling = call(c) == 0;
     }
     if (!p->has_connected && now_ms >= c->began_ms + c->limit_ms / 4 * (p->bare_attempts + 1ull))
@@ -151,7 +153,7 @@ static bool is_unanswered(const struct port_check *c, const struct port *p)
 }
 
 /* A busy master may be late with a TLS handshake alone.  So large packets count as lost only if the HTTP call has its connection,
- * and fails too. */
+ * and fails too.  Even that proves nothing while CPU time is short: the server ends its part of a handshake after the client. */
 static uint8_t state_of(const struct port_check *c, const struct port *p)
 {
     if (p->has_passed)
@@ -160,7 +162,7 @@ static uint8_t state_of(const struct port_check *c, const struct port *p)
         return PORT_UNREACHABLE;
     if (!p->was_closed)
         return PORT_SILENT;
-    return is_unanswered(c, p) && is_unanswered(c, &c->http) ? PORT_DROPS_LARGE : PORT_BREAKS;
+    return is_unanswered(c, p) && is_unanswered(c, &c->http) && cpu_shortage_grace_ms() == 0 ? PORT_DROPS_LARGE : PORT_BREAKS;
 }
 
 static void on_timer(void *arg)
