@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/peer_timing.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_check.h"
 #include "net/sys/own_fault.h"
@@ -498,15 +499,17 @@ static void note_failures(struct controller *controller)
 
 /* ---- the result ---- */
 
-/* One review never suffices, unless the server has a verdict already, which must not lapse when it is heard again after a gap. */
+/* One review never suffices, unless the server has a verdict already, which must not lapse when it is heard again after a gap.  A
+ * leader that is short of CPU time waits longer if the server is only late, because the reports that excuse it may be late too. */
 static bool is_blame_confirmed(const struct session *session)
 {
     const struct server_links *l = &session->links;
+    uint32_t grace_ms = links_is_lateness(l->evidence.kind, l->evidence.detail) ? cpu_shortage_grace_ms() / 2 : 0;
 
     if (!l->is_blamed)
         return false;
     return l->cause != VERDICT_NONE || is_known_as_faulty(session) ||
-           loop_now_ms(session->controller->loop) >= l->blamed_ms + PEER_CONFIRM_MS;
+           loop_now_ms(session->controller->loop) >= l->blamed_ms + PEER_CONFIRM_MS + grace_ms;
 }
 
 static enum exclusion next_exclusion(const struct session *session)
