@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/name_cache.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/work.h"
 #include "volume/health/sources.h"
 #include "volume/sets/link_probes.h"
@@ -118,7 +119,10 @@ uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out)
         finding_say(f.what, "%s unreachable from it, too.", phrase_count(p->failed - 1, "more server is", "more servers are").text);
     else
         memcpy(f.origin, p->failed_url, sizeof f.origin);
-    finding_say(f.advice, "Volume servers must reach each other at their HTTP and gRPC ports. Check routes, firewalls and -ip.");
+    if (p->failed_rc == DFS_ETIMEOUT && cpu_shortage_is_acute())
+        finding_say(f.advice, "%s is short of CPU time, which may be the cause. Give the nodes more, or lower their load.", f.server);
+    else
+        finding_say(f.advice, "Volume servers must reach each other at their HTTP and gRPC ports. Check routes, firewalls and -ip.");
     findings_add(out, &f);
     return p->probed_id;
 }
