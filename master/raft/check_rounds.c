@@ -1,7 +1,7 @@
 /* Begins the rounds of checks, and counts their results. */
 #include "master/raft/check_rounds.h"
 
-/* A voter may have to end an earlier check first.  One that takes longer has a loop that hangs, and is not waited for. */
+/* A voter may have to end an earlier check first.  One that takes longer hangs or lacks CPU time, and is not waited for. */
 static uint64_t round_limit_ms(const struct node *n)
 {
     return 3ull * raft_check_limit_ms(n->options.election_timeout_ms);

@@ -19,8 +19,8 @@
 #define TICK_MS           200u
 /* The pause after a check, unless the leader asks for the next.  A leader that is busy may be suspected all the time. */
 #define PAUSE_MS          2000u
-/* While CPU time is short, the checks of one master begin so many graces apart, also after one was discarded.  A busy master often
- * counts as down for a moment, and the handshakes of a new check after each such moment would keep it busy. */
+/* While CPU time is short, a check that was discarded is repeated only so many graces after its start.  A busy master often counts
+ * as down for a moment, and the handshakes of a new check after each such moment would keep it busy. */
 #define SPACING_GRACES    3u
 #define DOUBT_MS          400u
 /* A loop that was this late cannot tell whose fault a timeout is. */
@@ -39,6 +39,7 @@ struct target {
     bool is_suspected;
     bool is_due;                /* by the patrol or a join; such a check raises no doubt, however slow the link is */
     bool has_passed;            /* a check of this incarnation */
+    bool is_unfinished;         /* the last check has not had a result */
     struct check_result result; /* id 0: none */
 };
 
@@ -83,7 +84,7 @@ static void end_check(struct target *t)
     t->check = NULL;
 }
 
-/* What it has found no longer counts, so the check is repeated as soon as possible. */
+/* What it has found no longer counts, so the check is repeated as soon as SPACING_GRACES allows. */
 static void discard(struct target *t)
 {
     t->is_suspected |= t->check != NULL || has_failed(t);
@@ -114,7 +115,7 @@ static void on_checked(void *arg, struct port_states ports)
     log_result(t, ports);
     t->result = (struct check_result){.id = t->id, .round_ms = t->check_round_ms, .ports = ports};
     t->ended_ms = loop_now_ms(t->owner->loop);
-    t->is_suspected = t->is_due = false;
+    t->is_suspected = t->is_due = t->is_unfinished = false;
     t->has_passed = ports_work(ports);
     leader_check_update(t->owner);
 }
@@ -145,7 +146,7 @@ static void start_check(struct target *t, const struct raft_member *member, cons
     t->began_ms = loop_now_ms(loop);
     t->check_round_ms = v->check_round_ms;
     /* After a failure, the next tick tries again. */
-    (void)port_check_start(loop, &at, v->check_limit_ms, on_checked, t, &t->check);
+    t->is_unfinished = port_check_start(loop, &at, v->check_limit_ms, on_checked, t, &t->check) == 0;
 }
 
 static void step_target(struct target *t, const struct raft_member *member, const struct raft_view *v)
@@ -153,11 +154,13 @@ static void step_target(struct target *t, const struct raft_member *member, cons
     bool is_checkable = can_be_checked(member, t->is_due);
     uint64_t now_ms = loop_now_ms(t->owner->loop), grace_ms = cpu_shortage_grace_ms();
     bool is_rested = now_ms >= t->ended_ms + PAUSE_MS + grace_ms;
-    bool is_spaced = now_ms >= t->began_ms + SPACING_GRACES * grace_ms;
 
     if (!is_checkable || t->owner->self->draining || t->id != member->id || t->incarnation != member->incarnation)
         discard(t);
-    t->has_passed &= t->id == member->id && t->incarnation == member->incarnation;
+    if (t->id != member->id || t->incarnation != member->incarnation)
+        t->has_passed = t->is_unfinished = false;
+    bool is_spaced = !t->is_unfinished || now_ms >= t->began_ms + SPACING_GRACES * grace_ms;
+
     t->id = member->id;
     t->incarnation = member->incarnation;
     if (v->check_round_ms == 0 && !has_failed(t))
