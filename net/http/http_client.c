@@ -374,16 +374,22 @@ static struct client_conn *find_idle(const struct http_call *call)
     return NULL;
 }
 
+/* Ends the wait for an offer.  Where CPU time is scarce, the offer first becomes late for the length of the grace. */
 static void on_offer_timeout(struct wheel_node *node)
 {
     struct client_peer *peer = CONTAINER_OF(node, struct client_peer, offer_timeout);
+    uint64_t grace_ms = client_peer_grace_ms(peer);
 
-    peer->offer = NULL;
+    peer->is_offer_late = peer->offer != NULL && !peer->is_offer_late && grace_ms >= CPU_SHORTAGE_GRACE_MS;
+    if (peer->is_offer_late)
+        wheel_set(&peer->client->wheel, node, (uint32_t)grace_ms);
+    else
+        peer->offer = NULL;
     client_peer_dispatch(peer);
 }
 
 /* A burst of small calls would make a TLS handshake each, for connections that close as soon as one is multiplexed.  So the first
- * call makes the offer, and the others wait for it, and longer where CPU time is scarce.  Returns whether this one waits. */
+ * call makes the offer, and the others wait for it.  Returns whether this one waits. */
 static bool await_offer(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
@@ -393,13 +399,12 @@ static bool await_offer(struct http_call *call)
     if (!call->multiplex || call->fresh || peer->mux != NULL || !uses_tls)
         return false;
     if (now_ms >= peer->next_offer_ms) {
-        uint64_t grace_ms = client_peer_grace_ms(peer);
-
         peer->offer = call;
-        peer->next_offer_ms = now_ms + OFFER_EVERY_MS + grace_ms;
-        wheel_set(&call->client->wheel, &peer->offer_timeout, (uint32_t)(OFFER_WAIT_MS + grace_ms));
+        peer->is_offer_late = false;
+        peer->next_offer_ms = now_ms + OFFER_EVERY_MS;
+        wheel_set(&call->client->wheel, &peer->offer_timeout, OFFER_WAIT_MS);
     }
-    return peer->offer != NULL && peer->offer != call;
+    return peer->offer != NULL && peer->offer != call && !peer->is_offer_late;
 }
 
 /* After a connection to the host was lost, each older one would probably cost a timeout too. */
@@ -438,6 +443,14 @@ static bool awaits_handshake(const struct http_call *call)
            client_peer_grace_ms(call->peer) >= CPU_SHORTAGE_GRACE_MS;
 }
 
+/* Whether the call would open a connection that a late offer will probably make needless. */
+static bool awaits_late_offer(const struct http_call *call)
+{
+    const struct client_peer *peer = call->peer;
+
+    return call->multiplex && !call->fresh && !call->is_urgent && peer->mux == NULL && peer->offer != NULL && peer->offer != call;
+}
+
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
@@ -462,8 +475,8 @@ static bool call_place(struct http_call *call)
     }
     bool must_wait = awaits_handshake(call);
 
-    call->is_parked = must_wait && !call->is_urgent && (call->fresh || peer->mux != NULL);
-    if (must_wait || !peer_has_room(call))
+    call->is_parked = awaits_late_offer(call) || (must_wait && !call->is_urgent && (call->fresh || peer->mux != NULL));
+    if (call->is_parked || must_wait || !peer_has_room(call))
         return false;
     client_conn_open(peer, call);
     return true;

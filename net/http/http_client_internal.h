@@ -159,6 +159,7 @@ struct client_peer {
     /* Calls that the cluster key encrypts have a peer of their own, which only its plain twin leads to.  So have local calls. */
     struct client_peer *encrypted, *local;
     bool is_encrypted, is_local;
+    bool is_offer_late;     /* calls no longer wait for `offer`, unless they would open a connection */
     bool is_unreached;      /* no connection was established since the last attempt began */
     bool is_tls_rejected;   /* that is why */
     bool ignores_syn;       /* the last attempt got no response, so further ones cost no handshakes */
