@@ -13,7 +13,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/sys/polling.h"
 #include "net/sys/thread.h"
 #include "volume/engine/append/replica_rules.h"
 #include "volume/engine/append/volume_append.h"
@@ -39,8 +38,6 @@
 #define SMALL_BATCH_BYTES CHUNK_BYTES
 /* Once a large batch has waited so long, small ones leave that part free, too. */
 #define LARGE_ASIDE_MAX_NS 10000000000u
-/* A response, a guest's flush and its next write take less than this on one machine. */
-#define POLL_NS 300'000u
 /* Rounds between two looks at what the epoch lets us free. */
 #define ROUNDS_PER_RECLAIM 64u
 
@@ -68,8 +65,6 @@ struct append_queue {
     uint32_t unsynced_count;
     uint64_t sync_ns;                    /* how long the last one took */
     uint32_t lone_syncs;                 /* in a row, up to LONE_SYNCS */
-    bool has_synced_alone;               /* in this round, and quickly */
-    struct polling polling;
     uint32_t batches, kept, held;
     bool starved;                        /* a volume in the list has to wait for a batch to become free */
     struct volume *aside, *aside_last;   /* whose batch has to wait for the disk */
@@ -504,7 +499,6 @@ static void start_syncs(struct append_queue *q)
     bool here = (bytes <= SMALL_BATCH_BYTES && !is_slow && idle_otherwise(q)) ||
                 (bytes <= APPEND_WHOLE_MAX && append_queue_has_lone_client(q));
 
-    q->has_synced_alone = here && !is_slow;
     if (here && is_slow)
         atomic_fetch_add_explicit(&q->loc->lone_flushes, 1, memory_order_relaxed);
     while (q->unsynced != NULL) {
@@ -764,21 +758,6 @@ static bool can_go_on(const struct append_queue *q, bool starved)
     return is_quiet(q) && (q->todo != NULL || q->stop);
 }
 
-/* Waits for the next write of a lone client without sleeping, if that pays.  Returns whether something has come in.  Beside a slow
- * flush, the time of waking the writer does not matter. */
-static bool poll_inbox(struct append_queue *q)
-{
-    if (!q->has_synced_alone || !polling_is_due(&q->polling, q->lone_syncs == LONE_SYNCS))
-        return false;
-    uint64_t end_ns = clock_mono_ns() + POLL_NS;
-    bool is_empty;
-
-    while ((is_empty = writer_inbox_empty(q->inbox)) && clock_mono_ns() < end_ns)
-        continue;
-    polling_has_ended(&q->polling, !is_empty);
-    return !is_empty;
-}
-
 /* Nothing can be done before a flush round ends, or something comes in: a write, a command, the end of a sync or of a
  * direct write. */
 static void sleep_if_idle(struct append_queue *q)
@@ -788,7 +767,7 @@ static void sleep_if_idle(struct append_queue *q)
     q->starved = false;
     if (starved && batches_under_way(q) == 0)
         clock_sleep_ms(STARVED_SLEEP_MS); /* not even memory for one batch */
-    else if (!can_go_on(q, starved) && !poll_inbox(q))
+    else if (!can_go_on(q, starved))
         writer_inbox_sleep(q->inbox, q->flush_round_end_ns);
 }
 
