@@ -11,6 +11,7 @@
 #include "net/clock/possible_times.h"
 #include "net/cluster/release.h"
 #include "net/sys/clock.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/rand.h"
 #include "net/version.h"
 
@@ -18,6 +19,7 @@
 #define HEARTBEAT_TIMEOUT_MS 10000u
 #define ABSENT_RECHECK_MS    4000u          /* between two lookups of any partitions that did not exist */
 #define SETTLE_MS 3000u          /* after a takeover, so that a failover ends before partitions move again */
+#define SETTLE_GRACES 12u        /* more while CPU time is short: a failover then takes long, and each move stalls clients */
 #define OFFER_PAUSE_MS 100u
 #define OFFER_RETRY_MS 1000u
 #define OFFER_VALID_MS 5000u
@@ -282,7 +284,8 @@ void placement_opened(struct partition *part)
     if (part->offered_ms != 0) {
         p->placement.declines_ms = 0;
     } else {
-        p->placement.settled_ms = partition_now_ms(part) + clock_interval_ms(SETTLE_MS);
+        p->placement.settled_ms =
+            partition_now_ms(part) + clock_interval_ms(SETTLE_MS) + (uint64_t)SETTLE_GRACES * cpu_shortage_grace_ms();
         partition_home_forget(&part->home);
     }
     part->offered_ms = 0;
