@@ -120,9 +120,10 @@ uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out)
     else
         memcpy(f.origin, p->failed_url, sizeof f.origin);
     if (p->failed_rc == DFS_ETIMEOUT && cpu_shortage_is_acute())
-        finding_say(f.advice, "%s is short of CPU time, which may be the cause. Give the nodes more, or lower their load.", f.server);
+        finding_say(f.advice, "%s is short of CPU time, which may be the cause. Give the nodes more, or lower the load.", f.server);
     else
-        finding_say(f.advice, "Volume servers must reach each other at their HTTP and gRPC ports. Check routes, firewalls and -ip.");
+        finding_say(f.advice,
+                    "Volume servers must reach each other at their HTTP and gRPC ports. Check routes, firewalls and -ip.");
     findings_add(out, &f);
     return p->probed_id;
 }
