@@ -1,5 +1,6 @@
 /* Responds to a request for a list of ranges (net/range_list.h), with those that this server can serve by itself.  It neither
- * proxies, nor waits for anything but its disks, because the client asks again singly for each range that it did not get. */
+ * proxies, nor waits for anything but its disks, because the client asks again singly for each range that it did not get.
+ * A gateway in this process hands over a *local list* instead, without a request (net/local_store.h). */
 #include "volume/read/range_list_read.h"
 
 #include <inttypes.h>
@@ -25,7 +26,7 @@
 struct list_op {
     struct listed_reads reads;
     struct vs_loop *l;
-    const char *tenant; /* or NULL */
+    const char *tenant; /* for which the reads are counted, or NULL */
     uint32_t bytes;
 
     /* for a request */
@@ -33,7 +34,7 @@ struct list_op {
     struct disk_wait wait;
 
     /* for a local list */
-    struct local_list *local; /* NULL once it was told of a timeout */
+    struct local_list *local; /* NULL once the gateway was told of a timeout */
     struct loop_timer silence;
     struct loop_msg cached;
     uint64_t start_ns, looked_ms;
@@ -179,7 +180,7 @@ void range_list_request(struct http_req *r)
 
 /* ---- local lists ---- */
 
-/* Counts it as routes.c counts a request. */
+/* Gives the result to the gateway, if that still waits, and counts the list in the metrics like a GET request. */
 static void end_local(struct listed_reads *reads)
 {
     struct list_op *op = CONTAINER_OF(reads, struct list_op, reads);
@@ -214,8 +215,8 @@ static void plan_look(struct list_op *op)
     loop_timer_set(&op->silence, DISK_WAIT_LOOK_MS);
 }
 
-/* A busy disk keeps the gateway waiting, as interim responses would.  One that hangs makes it turn to another replica.
- * Time in which this loop did not run does not count. */
+/* Checks whether the disks have made progress, and ends the list with a timeout if they have long made none.  So a busy disk keeps
+ * the gateway waiting, and one that hangs sends it to another replica.  Time in which this loop did not run does not count. */
 static void on_look(void *arg)
 {
     struct list_op *op = arg;
@@ -231,7 +232,7 @@ static void on_look(void *arg)
     list->done(list, DFS_ETIMEOUT, 0, BYTES_NONE);
 }
 
-/* If the server stops, or the downloads are at their limit, a request gets the usual treatment. */
+/* Declines the list while the server stops or its downloads are at their limit.  The gateway then sends a request. */
 bool range_list_read_locally(struct vs_loop *l, struct local_list *list)
 {
     struct data_path *s = l->data;
