@@ -37,8 +37,10 @@ struct contact {
     struct peer_list list;
     char others[MASTER_LIST_MAX];
     uint64_t began_ms;
+    uint32_t most_founders; /* that have responded in one round */
 
-    pthread_mutex_t lock; /* around the next two */
+    pthread_mutex_t lock; /* around the next three */
+    uint64_t grown_ms;    /* when most_founders last rose; `dfs status` waits for as long as further founders arrive */
     char leader_key[KEY_TEXT_BYTES];
     char trouble[FINDING_TEXT_MAX];
     char own_key[KEY_TEXT_BYTES];
@@ -56,10 +58,12 @@ struct round {
 
 static json_t *status_locked(const struct contact *t)
 {
+    bool is_starting = clock_mono_ms() < max_u64(t->began_ms, t->grown_ms) + PATIENCE_MS;
+
     return json_pack("{sbss s{sssssssbs[s]} s{sssIsssb}}", "IsLeader", false, "Leader", "", "Group", "Role", "seeking", "Health",
-                     "down", "Trouble", t->trouble, "Starting", clock_mono_ms() < t->began_ms + PATIENCE_MS, "Summary", t->trouble,
-                     "FirstContact", "PublicKey", t->own_key, "Peers", (json_int_t)t->list.digest, "ExpectsKeyFrom", t->leader_key,
-                     "HasAuthority", t->has_authority);
+                     "down", "Trouble", t->trouble, "Starting", is_starting, "Summary", t->trouble, "FirstContact", "PublicKey",
+                     t->own_key, "Peers", (json_int_t)t->list.digest, "ExpectsKeyFrom", t->leader_key, "HasAuthority",
+                     t->has_authority);
 }
 
 /* Commands read it like the report of any master without a leader. */
@@ -198,14 +202,19 @@ static int store_founders(struct contact *t, const struct round *r)
     return has_news ? dfs_key_write(dfs_key_path(), t->key) : 0;
 }
 
-static void publish(struct contact *t, const char *trouble)
+static void publish(struct contact *t, const struct round *r)
 {
+    const char *trouble = r->trouble;
     char leader[ADDR_TEXT_MAX];
 
     addr_format(&t->leader, leader);
     const struct known_master *known = master_at(&t->key->shared, leader);
 
     pthread_mutex_lock(&t->lock);
+    if (r->count > t->most_founders) {
+        t->most_founders = r->count;
+        t->grown_ms = clock_mono_ms();
+    }
     snprintf(t->trouble, sizeof t->trouble, "%s", trouble[0] != '\0' ? trouble : "The masters are making first contact.");
     if (known != NULL)
         sodium_bin2hex(t->leader_key, sizeof t->leader_key, known->public_key, MACHINE_KEY_BYTES);
@@ -284,7 +293,7 @@ static int take_round(struct contact *t)
         take_response(t, m, &r);
     rc = decide(t, &r);
     if (rc == DFS_EAGAIN)
-        publish(t, r.trouble);
+        publish(t, &r);
     survey_free(s);
     return rc;
 }
@@ -341,7 +350,7 @@ static int meet_peers(struct contact *t)
     int rc = loop_new("dfs-contact", &loop);
 
     sodium_bin2hex(t->own_key, sizeof t->own_key, t->key->public_key, MACHINE_KEY_BYTES);
-    publish(t, "");
+    publish(t, &(struct round){0});
     if (rc == 0)
         rc = waiting_master_serve(&loop, t->config, &handler, t, &server);
     if (rc == 0)
