@@ -177,6 +177,7 @@ def a_drain_gives_the_same_answer(c):
             s.wait('the drain', lambda: dfs(s, 'volume', 'drain', node.volume)[0] == 0)
             return json.loads(dfs(s, 'volume', 'drain', '-json', node.volume)[1])
         first, second = s.followers()
+        s.wait('their first reports', lambda: all('unknown' not in obstacles(s, node.volume) for node in (first, second)))
         doc = drain(first)
         c.ok('the first may stop, and its master is named', doc['OkToStop'] and 'dfs node rm' in doc['Story'][-1], doc)
         first.end()
