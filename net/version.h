@@ -2,7 +2,7 @@
 #ifndef DFS_NET_VERSION_H
 #define DFS_NET_VERSION_H
 
-#define DFS_VERSION "0.9.0"
+#define DFS_VERSION "0.10.0"
 /* As Server headers and status documents say it. */
 #define DFS_NAME_AND_VERSION "dfs " DFS_VERSION
 /* As a request says it. */
