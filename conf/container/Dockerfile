@@ -1,4 +1,4 @@
-# From the top of the tree: docker build -f conf/container/Dockerfile -t dfs:0.9.0 .
+# From the top of the tree: docker build -f conf/container/Dockerfile -t dfs:0.10.0 .
 # docs/containers.md describes the image.
 FROM debian:13-slim AS build
 WORKDIR /src

@@ -3,7 +3,7 @@
 name: dfs-cluster
 
 x-node: &node
-  image: dfs:0.9.0
+  image: dfs:0.10.0
   pull_policy: never
   mem_limit: 1g
   read_only: true

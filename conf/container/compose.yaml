@@ -2,7 +2,7 @@
 name: dfs
 services:
   dfs:
-    image: dfs:0.9.0
+    image: dfs:0.10.0
     pull_policy: never
     environment:
       DFS_S3: "true"

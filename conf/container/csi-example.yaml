@@ -24,7 +24,7 @@ spec:
       securityContext: {runAsUser: 1000, fsGroup: 2000}
       containers:
         - name: writer
-          image: dfs:0.9.0 # or any other that has a shell
+          image: dfs:0.10.0 # or any other that has a shell
           command: [sh, -ec, 'trap exit TERM; while sleep 1; do hostname >>/shared/log; done']
           volumeMounts:
             - {name: shared, mountPath: /shared}

@@ -78,7 +78,7 @@ spec:
         - operator: Exists
       containers:
         - name: dfs
-          image: "dfs:0.9.0"
+          image: "dfs:0.10.0"
           imagePullPolicy: IfNotPresent
           args: [csi, node, -nodeId=$(NODE), -cgroupDir=/cgroup, /registry/dfs.csi.sock]
           workingDir: /
@@ -137,7 +137,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: dfs
-          image: "dfs:0.9.0"
+          image: "dfs:0.10.0"
           imagePullPolicy: IfNotPresent
           args: [csi, controller, /csi/csi.sock]
           envFrom:

@@ -44,7 +44,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: dfs
-          image: "dfs:0.9.0"
+          image: "dfs:0.10.0"
           imagePullPolicy: IfNotPresent
           args: [server, -master=false, -fs] # the gateway relays the contents that this pod stores
           envFrom:

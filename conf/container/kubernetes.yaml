@@ -85,7 +85,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: dfs
-          image: "dfs:0.9.0"
+          image: "dfs:0.10.0"
           imagePullPolicy: IfNotPresent
           envFrom:
             - secretRef: {name: "dfs"}

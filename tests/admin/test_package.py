@@ -130,7 +130,7 @@ def an_installation_under_a_prefix_does_so_too(c):
 
 
 def it_upgrades_the_last_release(c):
-    old = released_package(o.dfs)
+    old = released_package()
     with Namespaces() as network:
         node = Container(network)
         shutil.copy(old, node.path('/srv/old.deb'))

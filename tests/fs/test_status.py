@@ -160,7 +160,7 @@ def the_status_names_old_gateways(c):
 def the_holder_reports_gateways_that_hold_nothing(c):
     def send_heartbeats():
         """Each member has no partitions and no site."""
-        for number, (address, revision, release) in enumerate([(old, 8, b''), (previous, 8, b'0.9.0'), (later, 8, b'0.10.0')], 1):
+        for number, (address, revision, release) in enumerate([(old, 8, b''), (previous, 8, b'0.9.0'), (current, 8, b'0.10.0')], 1):
             member = struct.pack('>Q32xH', number, len(address)) + address.encode()
             for secret in secrets:
                 peer.SecretClient(secret, server).send(peer.HEARTBEAT, member + struct.pack('>B7x', revision) + release)
@@ -169,7 +169,7 @@ def the_holder_reports_gateways_that_hold_nothing(c):
         send_heartbeats()
         return [f['What'].split(': ')[1] for f in json.loads(status(server, '-json')[1])['Findings'] if f['Kind'] == kind]
 
-    old, previous, later = (f'127.0.0.1:{free_port()}' for _ in range(3))
+    old, previous, current = (f'127.0.0.1:{free_port()}' for _ in range(3))
     with FsServer(o.dfs).up() as server:
         server.create('home')
         run([o.dfs, 'backup', backup := temp_dir(), '-master=' + server.masters])

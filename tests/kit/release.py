@@ -135,5 +135,5 @@ def version_of(program: str) -> str:
 
 
 def commit_of(program: str) -> str:
-    """It tells the last release from this program, which has the same number until the next one."""
+    """Such as 1a2b3c4d5e.  It also tells two builds of one release apart."""
     return run([program, 'version'])[1].split()[-1]

@@ -252,7 +252,7 @@ def administer():
 with Hosts() as network:
     pool = concurrent.futures.ThreadPoolExecutor(5)
     released_tree()
-    old_package = pool.submit(released_package, o.dfs)
+    old_package = pool.submit(released_package)
     new_package = pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), cwd=ROOT)
     first, *_ = nodes = [Container(network) for _ in range(3)]
     key = set_up()

@@ -24,11 +24,9 @@ def released_tree():
     return tree
 
 
-def released_package(successor):
-    """The path of the last release's package, built by its own script.  No build of that release has a later version, unless the program
-    `successor` still has the same number: then only the time of its commit makes it an upgrade."""
-    version = version_of(released_program())
-    version += '+0' if version == version_of(successor) else '+99991231.235959'
+def released_package():
+    """The path of the last release's package, built by its own script.  No build of that release has a later version."""
+    version = version_of(released_program()) + '+99991231.235959'
     return output('conf/package/build-deb.sh', released_program(), temp_dir(), version, cwd=released_tree())
 
 
