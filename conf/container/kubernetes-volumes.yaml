@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "b5c3425edf48f9c4d2fa685a6c781fa165bab32c01e63ec60a3c4272c1f3c015"
+    checksum/pod-template: "2f6f012c119995250bd4e00f3a0f3b2b3e44cbcea8b40641b1225719b4a7c738"
 spec:
   serviceName: dfs
   replicas: 1

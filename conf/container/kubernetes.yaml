@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "14c46cde2656e27e267a9ac5622dc2dd47cb39496c4088a66dc9d3788f59c202"
+    checksum/pod-template: "10e78f189bf9208ddbfb6753a705a5ded037abad71fb0d475f60bde70d788475"
 spec:
   serviceName: dfs
   replicas: 3
