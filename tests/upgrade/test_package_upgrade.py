@@ -270,5 +270,6 @@ with Hosts() as network:
         client.verify()
     for node in nodes[:2]:
         node.type('umount /mnt/team')
+    disk.connection.disconnect()
     first.type('dfs nbd detach web1 -socket vm1.sock')
 c.done()
