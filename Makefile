@@ -287,7 +287,7 @@ unit: $(UNIT_BIN) ## run the unit tests (a minute or two)
 test: TIER = quick
 test: ## run the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
 test-slow: TIER = slow
-test-slow: ## run what the gate leaves out: real-time scripts, earlier releases, sanitized scripts; PART=K/N runs a part, RESUME=1 continues
+test-slow: ## run what a release needs after the gate (an hour); PART=K/N runs a part, RESUME=1 continues
 test test-slow: test-deps
 	@$(MAKE) --no-print-directory test-here TIER=$(TIER)
 
@@ -321,11 +321,6 @@ define BUILD_PROGRAMS
 endef
 # ./dfs is the copy that the manual's commands run.
 WITH_COPY = $(1) $(if $(filter $(B)/dfs,$(1)),dfs)
-
-test-full: test-deps ## run what a release needs after the gate and test-slow; it takes PART and RESUME too, and with ALL=1 omits nothing
-	@$(SUBMAKE) tests-fetch TIER=full
-	$(call BUILD_PROGRAMS,$(call WITH_COPY,$(shell $(RUN_TESTS) --tier full --programs)))
-	@$(RUN_TESTS) --tier full
 
 test-step: test-deps ## run the step STEP=NAME; REPEAT=N runs it N times, and BUSY=N beside N busy loops
 	@test -n "$(STEP)" || { echo "name a step with STEP=NAME; \`python3 tests/run.py --list\` shows them" >&2; exit 2; }
@@ -463,7 +458,7 @@ clean: ## remove everything that was built
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft raft-check soak-damage tests-build asan-build deps deps-build deps-bench deps-reference demo figures bench bench-production bench-fairness bench-file-buckets bench-disk-speed bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft raft-check soak-damage tests-build asan-build deps deps-build deps-bench deps-reference demo figures bench bench-production bench-fairness bench-file-buckets bench-disk-speed bench-regions bench-results bench-quick bench-fleet unit test test-slow test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: FORCE compiler-check gate test-deps test-step test-changed simulator install-docs manifests screenshot asan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

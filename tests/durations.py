@@ -6,7 +6,7 @@ import typing
 PATH = pathlib.Path(__file__).with_name('durations.txt')
 HEADING = '# The seconds that each step took beside others on two cores, and its seconds of CPU time.  `tests/run.py --record` updates them.\n'
 UNRECORDED_S = 60
-UNRECORDED_FULL_S = 240  # `make test-full` has the longest steps, and is rarely recorded
+UNRECORDED_REPEAT_S = 240  # sanitizers and real time make a step much longer
 # A step must have the time to report a wait that has failed (kit/wait.py).
 LIMIT_BASE_S = 180
 LIMIT_FACTOR = 15
@@ -54,7 +54,7 @@ class Durations:
     def of(self, step):
         if step.name in self.recorded:
             return self.recorded[step.name].seconds
-        return UNRECORDED_FULL_S if step.tier == 'full' else UNRECORDED_S
+        return UNRECORDED_REPEAT_S if step.tier == 'repeats' else UNRECORDED_S
 
     def longest_first(self, steps):
         return sorted(steps, key=self.of, reverse=True)

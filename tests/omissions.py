@@ -1,10 +1,10 @@
-"""The steps of the full tier that can find nothing new, and that a run therefore omits.  In doubt, a step runs."""
+"""The steps of the last two tiers that can find nothing new, and that a run therefore omits.  In doubt, a step runs."""
 import pathlib
 import re
 import subprocess
 
 from kit.release import LAST_RELEASE
-from steps import Step
+from steps import GATE_TIERS, Step
 
 SINGLE_THREAD = b'# no thread was started\n'  # from support/thread_use.c
 
@@ -40,7 +40,7 @@ def has_run_single_threaded(root: str, logs: str, name: str) -> bool:
 
 def reason_to_omit(step: Step, root: str, logs: str, release: str = LAST_RELEASE) -> str | None:
     """The reason completes "steps are omitted because".  `logs` is the directory with the logs of the earlier tiers."""
-    if step.tier != 'full':
+    if step.tier in GATE_TIERS:
         return None
     if step.name.startswith('model/') and is_as_in(root, release, model_sources(root, step.name)):
         return 'their models have not changed since the last release'

@@ -45,9 +45,7 @@ if tier not in steps.GATE_TIERS:
     data_python()
     mpich_files()
     if IS_POSSIBLE:
-        guest_files()
-if tier in (None, 'full') and IS_POSSIBLE:
-    system_files()
-    for kernel in KERNELS:
-        guest_files(kernel)
-        host_files(kernel)
+        system_files()
+        for kernel in KERNELS[:1] if tier == 'slow' else KERNELS:
+            guest_files(kernel)
+            host_files(kernel)

@@ -328,7 +328,7 @@ def arguments():
     a.add_argument('--step', metavar='NAME', help='only that step')
     a.add_argument('--changed', metavar='COMMIT', help='only the steps that the edits since then can affect, unless they have passed')
     a.add_argument('--part', type=part, default=(1, 1), metavar='K/N', help='only part K of N parts of about equal duration')
-    a.add_argument('--all', action='store_true', help='also run the steps of the full tier that can find nothing new (omissions.py)')
+    a.add_argument('--all', action='store_true', help='also run the steps that can find nothing new (omissions.py)')
     a.add_argument('--resume', action='store_true', help='keep the outcome of each step that has already ended on the same sources')
     a.add_argument('--repeat', type=positive, metavar='N', help='run each step N times; simulated scripts get the seeds 1 to N')
     a.add_argument('--busy', type=int, default=0, metavar='N', help='run N busy loops beside the steps')

@@ -7,7 +7,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-slo
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
-SOAKS += soak-attached soak-csi soak-one-file soak-partial soak-membership soak-room
+SOAKS += soak-attached soak-csi soak-one-file soak-partial soak-membership soak-room soak-repeats
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/SOAK.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -17,6 +17,11 @@ soak-sim soak-full soak-s3: $(MISTAKEN)
 
 deps-soak:
 	@$(call FIND_MISSING,$(DEPS_SOAK)); $(INSTALL_MISSING)
+
+soak-repeats: test-deps ## repeat steps under sanitizers, in real time and on a newer kernel; it takes PART and RESUME like test-slow
+	@$(SUBMAKE) tests-fetch TIER=repeats
+	$(call BUILD_PROGRAMS,$(call WITH_COPY,$(shell $(RUN_TESTS) --tier repeats --programs)))
+	@$(RUN_TESTS) --tier repeats
 
 soak-deploy: dfs deps-soak
 	@DFS_TEST_WHOLE=1 python3 tests/admin/test_deployment.py

@@ -14,10 +14,10 @@ from kit.vdisk.guest import KERNELS
 if sys.version_info < (3, 14):
     sys.exit('the tests need Python 3.14 or newer')
 
-# `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and
-# `make test-full` the last.
+# `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth.  The last,
+# `make soak-repeats`, only repeats steps of the others: under a sanitizer, in real time, or on another kernel.
 GATE_TIERS = ('lint', 'quick', 'gate')
-TIERS = (*GATE_TIERS, 'slow', 'full')
+TIERS = (*GATE_TIERS, 'slow', 'repeats')
 
 
 class Step:
@@ -70,13 +70,17 @@ TSAN_ENV = {
 ONE_THREAD = ('test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
               'test_agreed_sets', 'master/test_placement', 'test_set_rules', 'master/test_topology', 'test_consensus', 'unit/vdisk/',
               's3/test_store_')
-# Under AddressSanitizer, `make test-slow` runs the C tests that the gate leaves out, and one script of each subject.  Under
-# ThreadSanitizer it runs one script of each subject in which background work runs beside requests.  `make test-full` has the rest.
+# `make test-slow` runs these scripts, at least one of each subject under each sanitizer.  Under AddressSanitizer it also runs the C tests
+# that the gate leaves out.
 SANITIZED_SCRIPTS = (
     'asan/http/test_golden', 'asan/storage/test_disk_types', 'asan/masters/test_followers', 'asan/replication/test_writes',
     'asan/repair/test_scrub', 'asan/erasure/test_six_nodes', 'asan/disks/test_gateway', 'asan/s3/test_objects', 'asan/security/test_tls',
     'asan/monitoring/test_metrics', 'asan/admin/test_backup', 'asan/benchmark/test_records', 'asan/seaweedfs/test_volume_grpc',
     'asan/nemesis/test_masters', 'asan/fs/test_posix', 'asan/fs/test_keys', 'asan/mirror/test_points',
+    'asan/upgrade/test_released_directory', 'asan/disks/test_local_requests', 'tsan/disks/test_local_requests',
+    'tsan/http/test_slow_readers', 'tsan/benchmark/test_objects', 'tsan/mirror/test_points', 'tsan/security/test_key_rollout',
+    'tsan/monitoring/test_metrics', 'tsan/admin/test_tools', 'tsan/seaweedfs/test_collection_names', 'tsan/upgrade/test_released_directory',
+    'tsan/nemesis/test_masters',
     'tsan/storage/test_vacuum_under_load', 'tsan/masters/test_followers', 'tsan/replication/test_early_send', 'tsan/repair/test_scrub',
     'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_loops', 'tsan/s3/test_local_reads',
     'asan/fs/test_relays', 'tsan/fs/test_relays',
@@ -92,7 +96,7 @@ ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_
 ALSO_NEWER_KERNEL = tuple('disks/test_' + x for x in ('guest', 'kernel_client', 'attached_host', 'host_events', 'csi_guest'))
 # In the gate, these nemeses inject only a share of their kinds of fault.  `make test-slow` runs them with all.
 FAULT_PERCENTS = {'rotational/nemesis/test_s3': 40}
-# The tier of the script leaves out these long cases, and the next one after the gate runs only them.  In the gate, nemesis/test_ssd has
+# The gate leaves out these long cases, and `make test-slow` runs only them.  In the gate, nemesis/test_ssd has
 # disks with three replicas, and nemesis/test_partial_failures has file systems with keys and TLS.
 SLOW_CASES = {
     'admin/test_chart': 'a_wrong_value|a_change_keeps',
@@ -112,7 +116,6 @@ SLOW_CASES = {
                                    'a_partition_that_waits|the_rest_of',
     'mirror/test_offline_tenant': 'ten_minutes|each_tenant_keeps',
     'monitoring/test_faulty_node': 'a_node_',
-    'nemesis/test_all_host_events': 'incident plain',
     'nemesis/test_backup_operator': 'episode 0|episode 3|episode 5',
     'nemesis/test_damage': 'lost_tail|raft_log',
     'nemesis/test_disks': 'nemesis 002',
@@ -137,8 +140,8 @@ LONG_C_TESTS = {'fault/test_crash': 'gate', 'fault/test_order': 'gate', **dict.f
 # Building and running the other C tests that way takes too long for it.
 ASAN_IN_GATE = ('asan/fuzz/', 'asan/unit/needle/', 'asan/unit/net/', 'asan/unit/sys/')
 # `make test` runs the other models.
-LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
-               **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
+LONG_MODELS = {'replicas': 'gate', 'clones': 'slow', 'journal': 'slow', 'moves': 'slow', 'expiry': 'slow',
+               **{'erasure_' + name: 'slow' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
 
 # The directories of the program, and of the scripts.
 MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'gateway', 'conf', 'cli')
@@ -147,11 +150,11 @@ SUBJECTS = ('runner', 'sim', 'http', 'storage', 'benchmark', 'masters', 'replica
 
 
 def tidy_steps():
-    """The parts run side by side.  The gate checks the files that differ from the last release, and `make test-full` the others."""
+    """The parts run side by side.  The gate checks the files that differ from the last release, and `make test-slow` the others."""
     def parts(name, tier, *options):
         make = ['make', '--no-print-directory', '-j1', 'tidy-quick', f'TIDY_PARTS={TIDY_PARTS}', f'TIDY_SINCE={LAST_RELEASE}', *options]
         return [Step(f'lint/{name}-{part}', [*make, f'TIDY_PART={part}'], {'MAKEFLAGS': ''}, tier, True) for part in range(TIDY_PARTS)]
-    return parts('clang-tidy', 'lint') + parts('clang-tidy-rest', 'full', 'TIDY_REST=1')
+    return parts('clang-tidy', 'lint') + parts('clang-tidy-rest', 'slow', 'TIDY_REST=1')
 
 
 def binary_steps(root, build, prefix, env, folder):
@@ -189,7 +192,7 @@ def integration_steps(root, dfs, prefix, env, scale):
             continue
         is_simulated = simulation.is_wanted(head)  # otherwise it needs a lane's ports
         tier = 'gate' if simulation.is_declared(head) else 'slow'
-        if line := re.search(r'^tier: (quick|gate|slow|full)\b', head, re.M):
+        if line := re.search(r'^tier: (quick|gate|slow)\b', head, re.M):
             tier = line[1]
         out.append(Step(f'{prefix}{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env, tier, is_simulated))
     return out
@@ -207,7 +210,7 @@ def split_off_slow_cases(step):
     if step.name not in SLOW_CASES:
         return [step]
     return [step.variant('', {'EXCEPT': SLOW_CASES[step.name], 'DFS_TEST_RELEASES': 'fail'}, step.tier),
-            step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow' if step.tier in GATE_TIERS else 'full')]
+            step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow')]
 
 
 def split_off_all_faults(step):
@@ -251,7 +254,7 @@ def sanitizer_steps(root, asan, tsan):
     if asan and tsan and (missing := always - {step.name for step in s}):
         raise LookupError(f'SANITIZED_SCRIPTS names steps that do not exist: {sorted(missing)}')
     for step in s:
-        step.tier = 'slow' if step.name in always else 'full'
+        step.tier = 'slow' if step.name in always else 'repeats'
         if step.name in in_gate:
             step.tier = 'gate'
     return s
@@ -263,23 +266,23 @@ def all_steps(root, build, asan, tsan):
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='lint', only_computes=True)]
     s += [Step('lint/clang-format', ['python3', os.path.join(root, 'tests/lint/formatting.py')], tier='lint', only_computes=True)]
     s += tidy_steps()
-    s += [Step('lint/clang', ['make', '--no-print-directory', '-j1', 'clang-check'], {'MAKEFLAGS': ''}, 'full', True)]
+    s += [Step('lint/clang', ['make', '--no-print-directory', '-j1', 'clang-check'], {'MAKEFLAGS': ''}, 'slow', True)]
     s += binary_steps(root, build, '', {}, 'unit')
     s += model_steps(root, build)
-    s += [Step('model/relay', ['python3', os.path.join(root, 'tests/model/relay/check.py')], {}, 'full', True)]
+    s += [Step('model/relay', ['python3', os.path.join(root, 'tests/model/relay/check.py')], {}, 'slow', True)]
     s += fuzz_steps(root, build, '', {})
     s += binary_steps(root, build, '', {}, 'fault')
     s += [step for script in integration_steps(root, dfs, '', {}, 'full') for step in split_off_releases(script)]
     s += [x.variant('rotational/', {'DFS_TEST_ROTATIONAL': '1', 'ONLY': ALSO_ROTATIONAL[x.name]}, 'gate')
           for x in s if x.name in ALSO_ROTATIONAL]
-    s += [x.variant('linux-6.12/', {'GUEST_KERNEL': KERNELS[1]}, 'full') for x in s if x.name in ALSO_NEWER_KERNEL]
+    s += [x.variant('linux-6.12/', {'GUEST_KERNEL': KERNELS[1]}, 'repeats') for x in s if x.name in ALSO_NEWER_KERNEL]
     s = [part for step in s for part in split_off_slow_cases(step)]
     s = [part for step in s for part in split_off_all_faults(step)]
     s += steps_with_loops(root, dfs, '', {}, 'full')
     # Without seeds, the search only checks that it can start, and that it knows every injected bug.
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
-    s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
-    s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name == 'upgrade/test_upgrade_under_load']
+    s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'repeats') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
+    s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'repeats') for x in s if x.name == 'upgrade/test_upgrade_under_load']
     s += sanitizer_steps(root, asan, tsan)
     give_one_loop_to_twins(s)
     return s

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """-defaultReplication auto takes the gateways' data along when racks are named, and ignores events that only look like a change of racks.
 sim: yes
-tier: full"""
+tier: slow"""
 import os
 import sys
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The manual's recipe for a backup in another S3 service, which is SeaweedFS.  It cannot be simulated, because it runs that and restic.
-tier: full"""
+tier: slow"""
 import contextlib
 import json
 import os

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The first twelve commands of docs/deployment.md.  The first node is a guest that boots Debian's systemd with the package's units, and
 the two that join are containers.  The guest then loses power, and returns by itself.
-tier: full"""
+tier: slow"""
 import os
 import sys
 

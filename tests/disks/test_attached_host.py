@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A guest with systemd and udev attaches a disk of three remote nodes at boot as the manual says, and runs SQLite on the kernel's device.
 DFS_TEST_WHOLE=1 makes the outage longer.
-tier: full"""
+tier: slow"""
 import os
 import re
 import sys

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A guest with systemd and udev runs a cluster, attaches one of its disks at boot, and runs SQLite on the kernel's device.
 DFS_TEST_WHOLE=1 writes more.
-tier: full"""
+tier: slow"""
 import os
 import sys
 

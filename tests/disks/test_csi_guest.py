@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Block volumes of `dfs csi` on the kernel's NBD driver, in a guest that has only a key.  The cluster and the controller run outside.
-tier: full"""
+tier: slow"""
 import os
 import sys
 

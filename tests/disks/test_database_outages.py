@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """SQLite on ext4 and PostgreSQL on XFS keep all commits while whole nodes fail, and when their own host or relay does.  All timers have
 their defaults.  test_attach_databases.py has the short failures.
-tier: full"""
+tier: slow"""
 import hashlib
 import os
 import signal

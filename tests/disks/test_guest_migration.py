@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A QEMU guest writes files to ext4 while it migrates ten times between two gateways.  Every second migration meets a failure.
-tier: full"""
+tier: slow"""
 import json
 import os
 import pathlib

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A guest with systemd attaches disks by hand, and meets the events of a host that could lose their data or hang it.  Signals and
 growth are harmless on Linux 6.1, so those cases matter in the step that runs on Linux 6.12.
-tier: full"""
+tier: slow"""
 import os
 import sys
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """With the options of the manual, QEMU goes on after the host of its remote gateway has lost power during a write.
-tier: full"""
+tier: slow"""
 import os
 import re
 import select

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """`dfs nbd attach`, and the manual's advice on LUKS and on nbd-client, in a guest whose kernel has those drivers.  dfs runs there too.
-tier: full"""
+tier: slow"""
 import mmap
 import os
 import sys

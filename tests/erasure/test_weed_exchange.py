@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A cluster that the real `weed shell` has erasure-coded, with deletes, is exchanged for dfs node by node, and then adopted.  Every
 server gives every file after each step.  SeaweedFS copies no shard from a loopback address, so the test spreads the files itself.
-tier: full"""
+tier: slow"""
 import os
 import pathlib
 import random

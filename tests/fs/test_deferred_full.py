@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Deferred writes in a store that is full.  Needs root and FUSE.
-tier: full"""
+tier: slow"""
 import errno
 import os
 import random

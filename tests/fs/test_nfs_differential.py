@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """test_differential.py with the first mount behind the kernel's NFS server, in guests.  NfsSequence lists the limits of NFS itself.
-tier: full"""
+tier: slow"""
 import os
 import pathlib
 import random

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The promises of an export, and its failures, with the kernel's NFS server and client in guests.  Each check covers NFS 3 and 4.2.
-tier: full"""
+tier: slow"""
 import contextlib
 import errno
 import fcntl

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Mounts with a key go on when a relay responds but cannot do its work, or when what they know of it is outdated.  The cluster has
 keys and TLS.
-tier: full
+tier: slow
 sim: yes"""
 import concurrent.futures
 import contextlib

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Samba on one mount, with the share of docs/file-system.md, serves what another mount has just changed.
-tier: full"""
+tier: slow"""
 import fcntl
 import os
 import pathlib

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A file system whose live data fits keeps accepting writes, however its other bytes have died.  Needs root and FUSE.
-tier: full"""
+tier: slow"""
 import contextlib
 import errno
 import os

@@ -700,7 +700,7 @@ def check_gate(_t):
 
 
 def check_budgets(_t):
-    """each step before the full tier has a recorded duration within its limit, and each tier keeps its budget"""
+    """each step that a release needs has a recorded duration within its limit, and each tier keeps its budget"""
     yield from (f'tests/durations.txt: {fault}' for fault in durations.budget_faults(durations.read(), steps.default_steps(ROOT)))
 
 

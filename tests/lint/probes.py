@@ -142,7 +142,7 @@ def finds_unknown_words(directory):
 
 
 def finds_long_steps():
-    tiers = {'at_limit': 'gate', 'long': 'gate', 'later': 'slow', 'longer': 'slow', 'unlimited': 'full'}
+    tiers = {'at_limit': 'gate', 'long': 'gate', 'later': 'slow', 'longer': 'slow', 'unlimited': 'repeats'}
     recorded = {name: lint.durations.Duration(999, cpu_s) for name, cpu_s in zip(tiers, (30, 30.1, 120, 120.1, 999))}
     found = list(lint.durations.budget_faults(recorded, [lint.steps.Step(name, [], tier=tier) for name, tier in tiers.items()]))
     good = [line.split()[0] for line in found] == ['long', 'longer']

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """One object and one directory are restored from a backup with 100,000 objects, or OBJECTS of them, reading less than 5 % of it.
 The objects are tiny, so that the indexes alone are more than that.
-tier: full"""
+tier: slow"""
 import os
 import pathlib
 import random

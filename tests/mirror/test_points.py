@@ -1,5 +1,5 @@
 """Recovery points: `dfs backup -keep`, `-list` and `-accept`, `dfs restore -at`, expiry, compaction, and bad input.
-scale: asan
+scale: every
 sim: yes"""
 import itertools
 import json

@@ -2,7 +2,7 @@
 """Beside busy neighbors, a burst excludes nobody, and a node with a real fault is still excluded.  kit/partial/trial.py has the rules.
 SHOW=1 prints the logs and a timeline.
 sim: yes
-tier: full"""
+tier: slow"""
 import os
 import sys
 

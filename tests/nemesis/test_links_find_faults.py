@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The link faults and the peaks of load with which every nemesis ends find three injected bugs: a server rejects writes permanently after
 short link failures while the status is healthy, uploads fail on a slow link, and a server does not recover from a peak.
-tier: full
+tier: slow
 sim: yes"""
 import contextlib
 import os

@@ -3,7 +3,7 @@
 loses nodes, and while the mirror is killed and loses its power.  Every recovery point must restore to a state that existed, and that is
 no older than the point says.  The same checks must catch each of four injected bugs.
 scale: full
-tier: full
+tier: slow
 sim: yes"""
 import collections
 import contextlib

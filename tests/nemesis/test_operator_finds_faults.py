@@ -1,5 +1,5 @@
 """The simulated operator finds an injected bug: a restore succeeds although the backup lacks data.
-tier: full
+tier: slow
 sim: yes"""
 import os
 import sys

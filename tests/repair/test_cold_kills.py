@@ -2,7 +2,7 @@
 """A move to the cold disk type ends with all files, whichever node is killed before whichever write, flush, rename, unlink or request.
 The seed draws the files, and whether the leader is killed too.  STRIDE=N tries only every Nth step.
 sim: yes
-tier: full"""
+tier: slow"""
 import itertools
 import os
 import random

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Repair, scrub and conversion where SeaweedFS holds a replica or the operator's lock.
 scale: every
-tier: full"""
+tier: slow"""
 import os
 import pathlib
 import subprocess

@@ -68,7 +68,7 @@ def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
     rest = [STEPS['releases/' + name] for name in shortened]
     c.equal('one with a release', {(step.tier, step.env['DFS_TEST_RELEASES']) for step in rest}, {('slow', 'only')})
     c.equal('a long one', [(STEPS['long/' + name].tier, STEPS['long/' + name].env) for name in steps.SLOW_CASES],
-            [('full' if STEPS[name].tier == 'slow' else 'slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
+            [('slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
     c.equal('a fault', {(STEPS['long/' + name].tier, STEPS['long/' + name].env.get('FAULT_PERCENT')) for name in steps.FAULT_PERCENTS},
             {('slow', None)})
 
@@ -118,13 +118,20 @@ def checkouts_share_the_build_of_a_release(c):
             str(repository.resolve() / 'build/released' / commit / 'dfs'))
 
 
-def the_full_tier_repeats_no_step(c):
+def the_repeats_differ_from_their_originals(c):
     commands = collections.Counter(repr((step.argv, sorted(step.env.items()))) for step in STEPS.values())
     c.equal('commands that run twice', [command for command, count in commands.items() if count > 1], [])
-    parts = [listed('--tier', 'full', '--part', f'{number}/2') for number in (1, 2)]
-    c.equal('its parts', sorted(sum(parts, [])), sorted(name for name, step in STEPS.items() if step.tier == 'full'))
-    programs = run([sys.executable, runner.__file__, '--tier', 'full', '--asan', 'build/asan', '--programs', '--all'])[1].split()
+    parts = [listed('--tier', 'repeats', '--part', f'{number}/2') for number in (1, 2)]
+    c.equal('its parts', sorted(sum(parts, [])), sorted(name for name, step in STEPS.items() if step.tier == 'repeats'))
+    programs = run([sys.executable, runner.__file__, '--tier', 'repeats', '--asan', 'build/asan', '--programs', '--all'])[1].split()
     c.ok('it builds no C test of an earlier tier', 'build/asan/dfs' in programs and not any('/unit/' in x for x in programs), programs)
+
+
+def a_release_leaves_out_only_repeats(c):
+    needed = {name for name, step in STEPS.items() if step.tier != 'repeats'}
+    c.equal('repeats without an original', [name for name in STEPS.keys() - needed if name.partition('/')[2] not in needed], [])
+    wanted = [f'{sanitizer}/{subject}/' for sanitizer in ('asan', 'tsan') for subject in steps.SUBJECTS if subject not in ('runner', 'sim')]
+    c.equal('subjects without a sanitized script', [prefix for prefix in wanted if not any(x.startswith(prefix) for x in needed)], [])
 
 
 def the_seed_chooses_the_loops(c):
@@ -142,7 +149,7 @@ def an_unchanged_model_is_omitted(c):
 
     def due_after_edit(name, text='\n', release='HEAD'):
         (tree / 'tests/model' / name).write_text(text)
-        return [x for x in 'abc' if not omissions.reason_to_omit(Step(f'model/{x}', [], tier='full'), str(tree), '', release)]
+        return [x for x in 'abc' if not omissions.reason_to_omit(Step(f'model/{x}', [], tier='slow'), str(tree), '', release)]
     for name, text in ('a.c', '#include "tests/model/shared.h"\n'), ('b.c', ''), ('c/check.py', ''), ('shared.h', ''), ('shared.c', ''):
         (tree / 'tests/model' / name).write_text(text)
     commit_all(tree)
@@ -158,7 +165,7 @@ def a_c_test_without_threads_is_omitted_under_tsan(c):
     source, program = tree / 'tests/test_x.c', str(tree / 'test_x')
 
     def is_omitted():
-        return bool(omissions.reason_to_omit(Step('tsan/test_x', [program], tier='full'), str(tree), logs))
+        return bool(omissions.reason_to_omit(Step('tsan/test_x', [program], tier='repeats'), str(tree), logs))
 
     def is_omitted_after_run(statements):
         source.write_text('#include <pthread.h>\n#include <unistd.h>\nvoid *f(void *p) { return p; }\nint main(void) { ' + statements + ' }\n')
@@ -300,7 +307,7 @@ def limits_follow_the_durations_and_the_machine(c):
 
 
 def a_tier_keeps_its_budget(c):
-    path, todo = pathlib.Path(temp_dir(), 'durations'), [Step('waits', []), Step('computes', []), Step('later', [], tier='full')]
+    path, todo = pathlib.Path(temp_dir(), 'durations'), [Step('waits', []), Step('computes', []), Step('later', [], tier='repeats')]
     durations.write({'waits': durations.Duration(100, 1), 'computes': durations.Duration(9, 9), 'later': durations.Duration(50)}, path)
 
     def faults(budget_s, *more):
@@ -322,7 +329,8 @@ run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_o
                    the_edit_of_a_script_repeats_no_other_script,
                    an_edit_selects_the_scripts_of_its_subject, a_step_needs_only_its_own_programs, repetitions_get_other_seeds,
                    a_step_that_hangs_is_killed, the_exit_of_a_daemon_is_shown, limits_follow_the_durations_and_the_machine,
-                   a_tier_keeps_its_budget, a_lane_has_one_user, the_full_tier_repeats_no_step, the_seed_chooses_the_loops,
+                   a_tier_keeps_its_budget, a_lane_has_one_user, the_repeats_differ_from_their_originals,
+                   a_release_leaves_out_only_repeats, the_seed_chooses_the_loops,
                    an_unchanged_model_is_omitted, a_c_test_without_threads_is_omitted_under_tsan,
                    only_the_cases_with_a_release_are_repeated, checkouts_share_the_build_of_a_release])
 checks.done()

@@ -2,7 +2,7 @@
 """Follows docs/from-minio.md from a real MinIO with 1,000 users and 100 buckets, and checks what it says that each tool loses.  It
 prints the time of the import, and that for ten times as many.  MinIO and its clients cannot run in the simulation.
 
-tier: full"""
+tier: slow"""
 import base64
 import hashlib
 import json

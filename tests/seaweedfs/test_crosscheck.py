@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Volumes that dfs wrote, read by the real weed (fix, export, server); and a folder that weed, dfs and weed again write to.
 scale: full
-tier: full"""
+tier: slow"""
 import collections
 import os
 import random

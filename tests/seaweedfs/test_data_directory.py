@@ -2,7 +2,7 @@
 """dfs serves a directory that SeaweedFS wrote, with collections of any name and an erasure-coded volume.  Also tests dfs with such a
 directory under SeaweedFS's master.
 scale: full
-tier: full"""
+tier: slow"""
 import json
 import os
 import subprocess

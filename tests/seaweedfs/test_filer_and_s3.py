@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """SeaweedFS's filer and S3 gateway, 4.48, on dfs: volumes are sealed under them while they write, and their users see no error.
 scale: full
-tier: full"""
+tier: slow"""
 import hashlib
 import itertools
 import os

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, given a follower of three dfs masters, and through changes of the leader.
 scale: full
-tier: full"""
+tier: slow"""
 import os
 import re
 import subprocess

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A change of leader between the two programs: `weed volume` under three dfs masters, `dfs volume` under three of `weed master`.
 Both mostly wait, so they run side by side.
-tier: full"""
+tier: slow"""
 import os
 import sys
 

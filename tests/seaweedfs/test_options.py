@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What SeaweedFS and the last release of dfs start with, this program starts with: every option that their help lists, the command
 lines of common deployments, variables and master.toml.  Also what -disableHttp, -dir.idx and -publicUrl then do.
-tier: full"""
+tier: slow"""
 import glob
 import json
 import os

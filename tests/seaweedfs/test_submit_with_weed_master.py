@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A dfs volume server under a SeaweedFS master rejects uploads without an id, and the tools make assigns instead.
-tier: full"""
+tier: slow"""
 import os
 import pathlib
 import sys

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A dfs master that takes over SeaweedFS's volumes keeps -minReplicas all, although its own directory is new.
-tier: full"""
+tier: slow"""
 import os
 import sys
 

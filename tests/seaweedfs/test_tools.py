@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, on dfs daemons, and dfs daemons under its master.
 scale: full
-tier: full"""
+tier: slow"""
 import json
 import os
 import random

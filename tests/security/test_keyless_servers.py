@@ -2,7 +2,7 @@
 """Which volume servers a cluster with a generated key admits without that key, how they leave it again, and which slots the clients
 of blobs cannot take.
 sim: yes
-tier: full"""
+tier: slow"""
 import contextlib
 import os
 import sys

@@ -2,7 +2,7 @@
 """`dfs node rm` does all of a removal, and the list of machines follows moves, clones and reinstallations.  The operator runs what the
 status advises.
 sim: yes
-tier: full"""
+tier: slow"""
 import os
 import shlex
 import shutil

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """TLS as SeaweedFS's sites have it: [tls] and the system's policy, certificates renewed on disk, and certificates as the only secret.
 scale: every
-tier: full
+tier: slow
 sim: yes"""
 import concurrent.futures
 import json

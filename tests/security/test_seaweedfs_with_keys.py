@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, on three dfs nodes with tokens, mutual TLS and an allowlist, all from one security.toml.
 scale: full
-tier: full"""
+tier: slow"""
 import http.client
 import os
 import re

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, have no key, and work beside the S3 gateways of three nodes that have a generated one.
-tier: full"""
+tier: slow"""
 import os
 import pathlib
 import re

@@ -2,7 +2,7 @@
 """Every route, with every kind of token, at every port: dfs beside SeaweedFS 4.48, both with the same security.toml.  The routes are
 taken from the tables in the sources.  VERBOSE=1 prints all rows.
 scale: full
-tier: full"""
+tier: slow"""
 import json
 import os
 import re

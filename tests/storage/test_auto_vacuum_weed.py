@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The master's periodic vacuum drives SeaweedFS's replica of a volume, while a dfs server vacuums its own replica by itself.
-tier: full"""
+tier: slow"""
 import os
 import random
 import sys

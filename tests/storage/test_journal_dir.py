@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """-journalDir under a virtual disk, a bucket and a file system: SSDs that are full, slow, failed, missing or lost, full arrays, adding
 and removing the option, an operator's mistakes, policies, backups, and deferred writes.
-tier: full
+tier: slow
 sim: yes"""
 import contextlib
 import json

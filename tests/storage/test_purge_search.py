@@ -2,7 +2,7 @@
 """Writes marked contents of 1 byte to 8 MiB through each interface, purges them, and searches every file of the servers.  A purge that
 leaves anything exits with 1.
 sim: yes
-tier: full"""
+tier: slow"""
 import contextlib
 import json
 import os

@@ -1,5 +1,5 @@
 """Three nodes on the modelled arrays of tests/bench/production.py avoid needless seeks.  The checks count bytes and files, and no time.
-tier: full"""
+tier: slow"""
 import contextlib
 import os
 import sys

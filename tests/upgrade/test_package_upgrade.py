@@ -2,7 +2,7 @@
 """Three nodes with the installed package of the last release, journal directories and a generated key follow docs/upgrading.md, while clients
 write and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The upgrade is abandoned once, after the
 first node.  No acknowledged write is lost, and the cluster is administered afterwards.
-tier: full"""
+tier: slow"""
 import concurrent.futures
 import json
 import os

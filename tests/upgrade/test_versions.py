@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """`dfs version` names the commit of any kind of source tree, and `dfs status` notes mixed versions without failing.
-tier: full"""
+tier: slow"""
 import json
 import os
 import pathlib
