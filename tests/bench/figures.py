@@ -114,12 +114,16 @@ def main(sections: list[Section]) -> str | None:
     parser.add_argument('--build', default=str(ROOT / 'build/release'), type=os.path.abspath)
     parser.add_argument('--dir', default=str(ROOT / 'build/figures'), type=os.path.abspath, help='for the saved sections')
     parser.add_argument('--only', type=lambda text: text.split(','), help='measures these, even if they are saved: ' + ','.join(names))
+    parser.add_argument('--pages', type=lambda text: text.split(','), help='measures and writes only these, such as RESULTS.md')
     parser.add_argument('--render', action='store_true', help='measures nothing')
     parser.add_argument('--allow-failures', action='store_true', help='publishes sections in which a measurement has failed, and says so')
     parser.add_argument('--top', default=ROOT, type=pathlib.Path, help='writes the pages below that directory instead')
     o = parser.parse_args()
     for name in set(o.only or ()) - set(names):
         parser.error(f'there is no section {name}')
+    for page in set(o.pages or ()) - {x.page for x in sections}:
+        parser.error(f'there is no page {page}')
+    sections = [x for x in sections if not o.pages or x.page in o.pages]
     directory = pathlib.Path(o.dir, results.program_of(o.build))
     for section in () if o.render else sections:
         if section.name in o.only if o.only else not record_of(section, directory, o.allow_failures):

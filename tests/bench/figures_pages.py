@@ -76,7 +76,8 @@ def render(records: list[dict], version: str, top: pathlib.Path) -> None:
         files[page] = f'{files[page].rstrip()}\n\n{report.paragraph(origin)}\n'
         texts |= {f'bench/{name}': text for name, text in files.items() if text}
     texts['README.md'] = headlines.with_table(pathlib.Path(ROOT, 'README.md').read_text(), compared, version)
-    listed = ''.join(f'| [bench/{page}](../bench/{page}) | {SUBJECTS[page]} |\n' for page in sorted(compared, key=list(SUBJECTS).index))
+    listed = ''.join(f'| [bench/{page}](../bench/{page}) | {subject} |\n' for page, subject in SUBJECTS.items()
+                     if page in compared or (top / 'bench' / page).exists())
     texts[GUIDE] = headlines.replace_table(pathlib.Path(ROOT, GUIDE).read_text(), GUIDE_HEADER, GUIDE_HEADER + listed)
     for path, text in texts.items():
         (top / path).parent.mkdir(parents=True, exist_ok=True)
