@@ -41,7 +41,7 @@ struct agent {
     uint64_t confirmed;        /* the generation that it reports */
     uint64_t spare_generation; /* that it has written to the spare path */
     uint64_t report_ms;        /* of the next report, while it has no key pair */
-    uint64_t unmarked_dir;     /* unmarked_dir_id() when the file was last intact */
+    uint64_t first_dir;        /* dir_id() at the start; 0 once a daemon has marked the directory */
     char trouble[JOIN_WHY_MAX], logged[JOIN_WHY_MAX];
     struct grant grant;
     struct master_call call;
@@ -95,15 +95,23 @@ static bool is_dir_in_use(const char *path)
     return false;
 }
 
-/* Identifies the directory of the file if no daemon has marked it, and returns 0 otherwise.  That is the case for the -mdir of a
- * node that only stores.  An empty mount point in its place has another id. */
-static uint64_t unmarked_dir_id(void)
+/* Of the file's directory, or 0.  An empty mount point in its place has another id. */
+static uint64_t dir_id(void)
 {
     char copy[PATH_MAX];
     struct stat st;
 
     snprintf(copy, sizeof copy, "%s", dfs_key_path());
-    return !is_dir_in_use(copy) && disk_stat(dirname(copy), &st) == 0 ? rand_mix64(st.st_dev) ^ st.st_ino : 0;
+    return disk_stat(dirname(copy), &st) == 0 ? rand_mix64(st.st_dev) ^ st.st_ino : 0;
+}
+
+/* No daemon marks the -mdir of a node that only stores, so that is known by its id. */
+static int write_in_own_dir(const struct agent *a)
+{
+    int rc = disk_stat(dfs_key_path(), &(struct stat){0});
+    bool is_own = rc == 0 || is_dir_in_use(dfs_key_path()) || (a->first_dir != 0 && a->first_dir == dir_id());
+
+    return is_own ? dfs_key_write(dfs_key_path(), &a->own) : rc;
 }
 
 /* Either copy lets the daemon start, so a failed disk does not stop a rotation. */
@@ -117,11 +125,12 @@ static bool store_spare(struct agent *a)
 
 static void store(struct agent *a)
 {
-    int rc = options.writes_file ? dfs_key_write(dfs_key_path(), &a->own) : 0;
+    int rc = options.writes_file ? write_in_own_dir(a) : 0;
+    bool is_confirmed = a->has_key_pair && a->confirmed == a->own.shared.generation;
 
     if (store_spare(a) || rc == 0 || !options.is_daemon)
         a->confirmed = a->own.shared.generation;
-    else
+    else if (rc != DFS_ENOTFOUND || !is_confirmed) /* whoever uses the directory reports its absence */
         snprintf(a->trouble, sizeof a->trouble, "cannot write '%.500s': %s", dfs_key_path(), dfs_err_text(rc));
 }
 
@@ -152,16 +161,14 @@ static void take_other(struct agent *a, bool is_stored)
 static void compare_file(struct agent *a)
 {
     int rc = dfs_key_read(dfs_key_path(), &a->other);
-    uint64_t unmarked_dir = options.is_daemon ? unmarked_dir_id() : 0;
-    bool is_same_dir = unmarked_dir != 0 && unmarked_dir == a->unmarked_dir;
 
-    if (rc == 0)
-        a->unmarked_dir = unmarked_dir;
+    if (options.is_daemon && a->first_dir != 0 && is_dir_in_use(dfs_key_path()))
+        a->first_dir = 0; /* a disk that is erased or replaced may keep the id */
     if (rc == 0 && a->other.shared.generation > a->own.shared.generation)
         take_other(a, true);
     else if (rc == 0 && a->other.shared.generation == a->own.shared.generation)
         a->confirmed = a->own.shared.generation;
-    else if (options.is_daemon && (a->confirmed != a->own.shared.generation || is_same_dir || is_dir_in_use(dfs_key_path())))
+    else if (options.is_daemon)
         store(a);
     store_spare(a);
 }
@@ -343,6 +350,7 @@ static void *run(void *arg)
 
     pthread_setname_np(pthread_self(), "dfs-key-agent");
     a->id = rand_u32();
+    a->first_dir = dir_id();
     a->started_ms = clock_mono_ms();
     a->report_ms = clock_mono_ms() + REPORT_UNLISTED_PERIOD_MS - REPORT_PERIOD_MS;
     if (options.is_daemon && a->own.shared.generation != 0)

@@ -125,6 +125,19 @@ def a_hanging_disk_stops_it(c):
         c.equal('it goes on afterwards', (rotation.wait(PATIENCE_S), s.same_key() != old), (0, True))
 
 
+def an_empty_mount_point_stops_it(c):
+    with KeyedCluster(o.dfs).up() as s:
+        old, node = s.same_key(), s.volume_nodes[0]
+        os.rename(node.data, node.data + '.away')
+        os.mkdir(node.data)
+        rotation = s.start_dfs(s[0], 'key', 'rotate')
+        s.wait('the step', lambda: key_of(node) or 'has not taken this step: cannot write' in s.dfs_on(s[0], 'key', 'status')[1])
+        c.equal('it stays empty, and the old key in use', (os.listdir(node.data), admits(s[0], old)), ([], True))
+        shutil.rmtree(node.data)
+        os.rename(node.data + '.away', node.data)
+        c.equal('it goes on afterwards', (rotation.wait(PATIENCE_S), s.same_key() != old), (0, True))
+
+
 def absent_machines_return(c):
     with KeyedCluster(o.dfs, masters=3, servers=2).up() as s:
         fid, master, node, paused = s.put(b'kept', '001'), s[2], s.volume_nodes[0], s.volume_nodes[1]
@@ -304,8 +317,9 @@ def a_configured_key_is_adopted(c):
 
 
 checks = Checks()
-run_cases(checks, [no_request_fails, kills_at_every_step, a_full_disk_stops_it, a_hanging_disk_stops_it, absent_machines_return,
-                   a_removed_node_stays_out, a_removed_node_is_missed_only_for_its_data, the_old_key_leaves_nothing_behind,
-                   a_slow_batch_delete_loses_the_old_key, a_removed_master_cannot_mislead, all_removes_the_absent,
-                   a_configured_key_is_adopted, (a_kill_leaves_no_copy_of_the_keys, 1), (a_kill_leaves_no_copy_of_the_keys, 2)], at_once=1)
+run_cases(checks, [no_request_fails, kills_at_every_step, a_full_disk_stops_it, a_hanging_disk_stops_it, an_empty_mount_point_stops_it,
+                   absent_machines_return, a_removed_node_stays_out, a_removed_node_is_missed_only_for_its_data,
+                   the_old_key_leaves_nothing_behind, a_slow_batch_delete_loses_the_old_key, a_removed_master_cannot_mislead,
+                   all_removes_the_absent, a_configured_key_is_adopted, (a_kill_leaves_no_copy_of_the_keys, 1),
+                   (a_kill_leaves_no_copy_of_the_keys, 2)], at_once=1)
 checks.done()
