@@ -58,6 +58,7 @@ struct process {
     bool is_master_started, is_stopping;
     bool with_volume;
     unsigned protection; /* protection_in_effect() when it was last recorded */
+    bool is_record_due;  /* a directory has missed that update */
     int late_rc;         /* of start_awaited() */
     struct loop *main_loop, *master_loop;
     struct master_server *master;
@@ -609,12 +610,13 @@ static void record_security(struct process *p, bool forgets)
     const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
 
     p->protection = protection_in_effect();
+    p->is_record_due = false;
     for (uint32_t i = 0; i < dirs.volume_count; i++)
-        protection_record_update(dirs.volumes[i], CMD_VOLUME, forgets);
+        p->is_record_due |= !protection_record_update(dirs.volumes[i], CMD_VOLUME, forgets);
     if (dirs.master != NULL)
-        protection_record_update(dirs.master, CMD_MASTER, forgets);
+        p->is_record_due |= !protection_record_update(dirs.master, CMD_MASTER, forgets);
     if (lone_gateway_dir(p) != NULL && (keyring_is_generated() || forgets))
-        protection_record_update(lone_gateway_dir(p), p->config->cmd, forgets);
+        p->is_record_due |= !protection_record_update(lone_gateway_dir(p), p->config->cmd, forgets);
 }
 
 /* Most reloads only reopen the log, and must not wait for a disk that hangs. */
@@ -623,7 +625,7 @@ static void on_secured(void *arg)
     struct process *p = arg;
 
     security_check_start(p->config);
-    if (p->protection != protection_in_effect())
+    if (p->is_record_due || p->protection != protection_in_effect())
         record_security(p, false);
 }
 

@@ -220,23 +220,28 @@ static void write_record(void *arg)
 
 /* The write is left to finish by itself after UPDATE_WAIT_MS.  A daemon may get its key at any time, and a disk that hangs then
  * would otherwise stop the main thread, and with it the whole node. */
-void protection_record_update(const char *dir, enum command_id part, bool forgets)
+bool protection_record_update(const char *dir, enum command_id part, bool forgets)
 {
     unsigned own = present(false) & ~(own_allowlists_have(part) ? 0 : ALLOWLISTS); /* a daemon that inherits may move elsewhere */
+    struct guarded_call call = {.subject = dir, .timeout_ms = UPDATE_WAIT_MS, .run = write_record, .discard = free};
+
+    if (guarded_call_still_hangs(&call))
+        return false;
     struct update *u = malloc(sizeof *u);
 
     if (u == NULL) {
         log_warning("cannot record the protection of '%s': %s", dir, dfs_err_text(DFS_ENOMEM));
-        return;
+        return false;
     }
     *u = (struct update){.part = part,
                          .forgets = forgets,
                          .added = concerning(part) & own,
                          .removed = forgets ? concerning(part) & ~present(true) : 0};
     snprintf(u->dir, sizeof u->dir, "%s", dir);
-    if (guarded_call_run(
-            &(struct guarded_call){.subject = dir, .timeout_ms = UPDATE_WAIT_MS, .run = write_record, .discard = free, .arg = u}))
+    call.arg = u;
+    if (guarded_call_run(&call))
         free(u);
     else
         log_warning("the protection of '%s' is not recorded yet, because its disk does not respond", dir);
+    return true;
 }

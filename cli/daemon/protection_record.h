@@ -22,7 +22,8 @@ enum protection_lack { LACKS_NOTHING, LACKS_ONLY_KEY, LACKS_MORE };
 enum protection_lack protection_record_lack(const struct config *c, const char *dir, enum command_id part);
 /* The opposite, and it logs the objection. */
 bool protection_record_admits(const struct config *c, const char *dir, enum command_id part);
-/* Adds the protections that are enforced now, and with `forgets` removes those that are absent.  Logs a failure. */
-void protection_record_update(const char *dir, enum command_id part, bool forgets);
+/* Adds the protections that are enforced now, and with `forgets` removes those that are absent.  Logs a failure.  Returns false if
+ * it could not begin, as while an earlier update of the directory hangs, and must be repeated. */
+bool protection_record_update(const char *dir, enum command_id part, bool forgets);
 
 #endif

@@ -75,7 +75,7 @@ static void *job_main(void *arg)
     return NULL;
 }
 
-static bool still_hangs(const struct guarded_call *call)
+bool guarded_call_still_hangs(const struct guarded_call *call)
 {
     const struct job *j;
     bool hangs = false;
@@ -123,7 +123,7 @@ static bool await_end(struct job *j)
 
 bool guarded_call_run(const struct guarded_call *call)
 {
-    if (still_hangs(call)) {
+    if (guarded_call_still_hangs(call)) {
         discard(call);
         return false;
     }

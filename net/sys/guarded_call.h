@@ -21,5 +21,7 @@ struct guarded_call {
  * timeout, or at once while an abandoned call of the same function has the same subject.  If no thread can be started, it runs
  * unguarded.  Any thread but a loop. */
 bool guarded_call_run(const struct guarded_call *call);
+/* Whether an abandoned call of the same function has the same subject, so that this one would not run.  Any thread. */
+bool guarded_call_still_hangs(const struct guarded_call *call);
 
 #endif

@@ -8,6 +8,7 @@ import pathlib
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster
@@ -159,6 +160,22 @@ def a_key_is_recorded_once_it_is_enforced(c):
         c.equal('after the signal that has enforced it', exit_status(s[0], [NO_FILE]), 2)
 
 
+def a_change_behind_a_hanging_one_is_recorded(c):
+    keys = Keys(o.dfs)
+    enforced = f'[cluster]\nkey_file = "{keys.file}"\n'
+    write_private(keys.toml, enforced + 'optional = true\n')
+    with Cluster(o.dfs, 1, 'server', [*OPTIONS, keys.option]) as s:
+        wait_for_start(s.start())
+        record = pathlib.Path(s[0].data, 'dfs.protection')
+        with simulation.disk_at(s[0].data).fault('hanging'):
+            for settings in enforced, enforced + '[guard]\nwhite_list = "127.0.0.1"\n':
+                write_private(keys.toml, settings)
+                s[0].hang_up()
+            c.ok('the first write hangs', not record.exists())
+        s.wait('the second change', lambda: record.exists() and 'guard.white_list' in record.read_text())
+        c.equal('the record has both', record.read_text().split(), ['cluster.key_file', 'guard.white_list'])
+
+
 def the_allowlist_is_recorded(c):
     keys, option = Keys(o.dfs), '-whiteList=127.0.0.1'
     write_private(keys.toml, '[guard]\nwhite_list = "127.0.0.1"\n')
@@ -173,5 +190,5 @@ def the_allowlist_is_recorded(c):
 checks = Checks()
 run_cases(checks, [a_rotation_needs_no_signal, (a_rejected_key_file_is_reported, 'junk'), (a_rejected_key_file_is_reported, 'ab' * 32),
                    a_rejected_certificate_is_reported, a_protected_directory_does_not_open, a_key_is_recorded_once_it_is_enforced,
-                   the_allowlist_is_recorded, a_damaged_security_file_is_reported], at_once=3)
+                   a_change_behind_a_hanging_one_is_recorded, the_allowlist_is_recorded, a_damaged_security_file_is_reported], at_once=3)
 checks.done()
