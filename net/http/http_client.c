@@ -389,8 +389,8 @@ static void on_offer_timeout(struct wheel_node *node)
 }
 
 /* A burst of small calls would make a TLS handshake each, for connections that close as soon as one is multiplexed.  So the first
- * call makes the offer, and the others wait for it.  Returns whether this one waits. */
-static bool await_offer(struct http_call *call)
+ * call makes the offer, and the others wait for it.  Returns whether another call is making one. */
+static bool make_or_find_offer(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
     uint64_t now_ms = loop_now_ms(call->client->o.loop);
@@ -404,7 +404,7 @@ static bool await_offer(struct http_call *call)
         peer->next_offer_ms = now_ms + OFFER_EVERY_MS;
         wheel_set(&call->client->wheel, &peer->offer_timeout, OFFER_WAIT_MS);
     }
-    return peer->offer != NULL && peer->offer != call && !peer->is_offer_late;
+    return peer->offer != NULL && peer->offer != call;
 }
 
 /* After a connection to the host was lost, each older one would probably cost a timeout too. */
@@ -443,14 +443,6 @@ static bool awaits_handshake(const struct http_call *call)
            client_peer_grace_ms(call->peer) >= CPU_SHORTAGE_GRACE_MS;
 }
 
-/* Whether the call would open a connection that a late offer will probably make needless. */
-static bool awaits_late_offer(const struct http_call *call)
-{
-    const struct client_peer *peer = call->peer;
-
-    return call->multiplex && !call->fresh && !call->is_urgent && peer->mux == NULL && peer->offer != NULL && peer->offer != call;
-}
-
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
@@ -463,7 +455,9 @@ static bool call_place(struct http_call *call)
         call->multiplex = peer->mux != NULL ? call->large_bytes <= mux_request_limit(peer->mux) : call->offers_mux;
     struct client_conn *idle = call->fresh ? NULL : find_current(call);
     struct client_conn *abandoned = skip_reserved(call, LIST_FIRST(&peer->abandoned));
-    if (await_offer(call))
+    bool has_offer = make_or_find_offer(call);
+
+    if (has_offer && !peer->is_offer_late)
         return false;
     if (idle != NULL) {
         client_conn_use(idle, call);
@@ -475,7 +469,8 @@ static bool call_place(struct http_call *call)
     }
     bool must_wait = awaits_handshake(call);
 
-    call->is_parked = awaits_late_offer(call) || (must_wait && !call->is_urgent && (call->fresh || peer->mux != NULL));
+    /* Even a late offer will probably make a new connection needless. */
+    call->is_parked = !call->is_urgent && (has_offer || (must_wait && (call->fresh || peer->mux != NULL)));
     if (call->is_parked || must_wait || !peer_has_room(call))
         return false;
     client_conn_open(peer, call);
