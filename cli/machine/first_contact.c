@@ -40,7 +40,7 @@ struct contact {
     uint32_t most_founders; /* that have responded in one round */
 
     pthread_mutex_t lock; /* around the next three */
-    uint64_t grown_ms;    /* when most_founders last rose; `dfs status` waits for as long as further founders arrive */
+    uint64_t grown_ms;    /* when it began, or most_founders last rose; `dfs status` waits while further founders arrive */
     char leader_key[KEY_TEXT_BYTES];
     char trouble[FINDING_TEXT_MAX];
     char own_key[KEY_TEXT_BYTES];
@@ -58,12 +58,10 @@ struct round {
 
 static json_t *status_locked(const struct contact *t)
 {
-    bool is_starting = clock_mono_ms() < max_u64(t->began_ms, t->grown_ms) + PATIENCE_MS;
-
     return json_pack("{sbss s{sssssssbs[s]} s{sssIsssb}}", "IsLeader", false, "Leader", "", "Group", "Role", "seeking", "Health",
-                     "down", "Trouble", t->trouble, "Starting", is_starting, "Summary", t->trouble, "FirstContact", "PublicKey",
-                     t->own_key, "Peers", (json_int_t)t->list.digest, "ExpectsKeyFrom", t->leader_key, "HasAuthority",
-                     t->has_authority);
+                     "down", "Trouble", t->trouble, "Starting", clock_mono_ms() < t->grown_ms + PATIENCE_MS, "Summary", t->trouble,
+                     "FirstContact", "PublicKey", t->own_key, "Peers", (json_int_t)t->list.digest, "ExpectsKeyFrom", t->leader_key,
+                     "HasAuthority", t->has_authority);
 }
 
 /* Commands read it like the report of any master without a leader. */
@@ -376,6 +374,7 @@ int first_contact(const struct config *c, const struct peer_list *peers, const s
                         .lock = PTHREAD_MUTEX_INITIALIZER};
     char id[KEYRING_ID_TEXT];
 
+    t.grown_ms = t.began_ms;
     t.has_authority = t.leader_has_authority = k->shared.other_bytes != 0;
     name_others(&t);
     int rc = meet_peers(&t);
