@@ -226,7 +226,7 @@ ROWS = [
     Row('tar', '`tar x`', untar, (2.3, 0.1), 4),
     Row('rsync', '`rsync -a`', rsync, (5.3, 0.1)),
     Row('pip', '`pip install`', pip_install, (3.3, 0.2)),
-    Row('rm', "`rm -r` after another host's listing", remove_listed, (1.2, 0.3), 1.5, default_factor=0.35),
+    Row('rm', "`rm -r` of files that another host has listed", remove_listed, (1.2, 0.3), 1.5, default_factor=0.35),
     Row('import', 'second Python import', import_again, (0.1, 0.1)),
     Row('make', '`make` with nothing to do', make_nothing, (0.1, 0.1)),
     Row('epoch-1', 'training, first epoch', epoch, (1.2, 1.2)),
