@@ -315,6 +315,16 @@ def roots_on_ssds_by_policy(c):
         c.ok('the advice ends the finding', eventually(lambda: 'has their roots' not in site.status_text()))
 
 
+def check_whose_protection_counts(c, node):
+    """The node has no key yet, and its journal directory has been protected by the original cluster's."""
+    def check(data):
+        return run([o.dfs, 'config', 'check', 'volume', f'-dir={data}', f'-journalDir={node.journal_dir}'])
+    status, text = check(node.data)
+    c.ok('an SSD that is left out needs no key', status == 0 and 'another cluster' in text and 'has been protected' not in text, text)
+    text = check(temp_dir())[1]
+    c.ok('beside an empty array it would be served, and does', 'has been protected' in text, text)
+
+
 def restored(c, target):
     """The backup has a second recovery point, and each follows its writes at once."""
     backup = new_backup_path()
@@ -330,6 +340,8 @@ def restored(c, target):
         status, text = new.restore(backup)
         c.ok('the restore succeeds', status == 0, text)
         c.equal('its test command starts the gateways', advice_in(text)[-1][-2:], ['-s3', '-fs'])
+        if target == 'beside its old SSD':
+            check_whose_protection_counts(c, new[0])
         with Clients(new.up()) as successors:
             c.equal('it has exactly the writes before the backup', [number for _, number in successors.missing(saved + 1)], [saved] * 3)
             successors.write()
