@@ -403,12 +403,20 @@ def undrained_writes_lose_all_ssds(c, nodes):
         check_deferred_files(c, site, kept)
 
 
+def write_deferred(site, clients, number):
+    """A holder notices only once a second that its journal uses the SSDs, also after a handover.  Until then, writes go to needles."""
+    def is_deferred():
+        clients.write_file(f'd{number}', deferred_content(number))
+        return queued_bytes(site) == (number + 1) * DEFERRED_BYTES
+    site.wait('a deferred write', is_deferred)
+
+
 def undrained_writes_are_restored(c):
     backup, count = new_backup_path(), 2
     with without_drain(SsdSite(o.dfs)).begin() as site, Clients(site) as clients:
         site.wait_on_ssd()
         for number in range(count):
-            clients.write_file(f'd{number}', deferred_content(number))
+            write_deferred(site, clients, number)
             site.must('backup', backup, '-keep=1d')
     with without_drain(SsdSite(o.dfs, 1, with_option=False)) as new:
         status, text = new.restore(backup)
