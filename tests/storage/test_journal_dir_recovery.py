@@ -30,7 +30,7 @@ def check_missing_roots(c, site):
 
 
 def rolled_back_with_the_master(c):
-    """test_journal_dir.py does this with three nodes."""
+    """test_journal_dir_all_ssds.py does this with three nodes."""
     with written_site(o.dfs, 1) as (site, clients):
         snapshot = Snapshot(site, [site[0].ssd, site[0].mdir])
         clients.write(1)
