@@ -124,18 +124,13 @@ static int check_found_dir(const struct config *c, const struct found_dirs *foun
     return 0;
 }
 
-static bool can_be_read(const struct wanted_dir *w)
-{
-    return w->found->error != ETIMEDOUT && !wanted_dir_is_missing(w);
-}
-
 static bool is_same_directory(const struct wanted_dir *a, const struct wanted_dir *b)
 {
     struct stat x, y;
 
     if (strcmp(a->path, b->path) == 0)
         return true;
-    return can_be_read(a) && can_be_read(b) && stat(a->path, &x) == 0 && stat(b->path, &y) == 0 && x.st_dev == y.st_dev &&
+    return wanted_dir_can_be_read(a) && wanted_dir_can_be_read(b) && stat(a->path, &x) == 0 && stat(b->path, &y) == 0 && x.st_dev == y.st_dev &&
            x.st_ino == y.st_ino;
 }
 
@@ -146,7 +141,7 @@ static int check_clusters(const struct config *c, const struct wanted_dir *dirs,
     struct cluster_mark ours, mark;
 
     for (const struct wanted_dir *w = dirs; w < dirs + count; w++) {
-        if (!can_be_read(w) || !store_dir_read_cluster(w->path, &mark))
+        if (!wanted_dir_can_be_read(w) || !store_dir_read_cluster(w->path, &mark))
             continue;
         if (first == NULL) {
             first = w->path;
@@ -188,7 +183,7 @@ static void find_lost_protection(const struct found_dirs *found, char why[PROTEC
     for (const struct wanted_dir *w = found->discovery->dirs; w < found->discovery->dirs + found->discovery->count; w++) {
         enum command_id part = w == found_dirs_of(found, CMD_MASTER) ? CMD_MASTER : CMD_VOLUME;
 
-        if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !can_be_read(w) ||
+        if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !wanted_dir_can_be_read(w) ||
             found_dirs_is_foreign_journal(found, w->path))
             continue;
         if (protection_record_lack(&found->config, w->path, part) != LACKS_NOTHING &&

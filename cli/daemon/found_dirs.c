@@ -140,7 +140,7 @@ bool found_dirs_is_foreign_journal(const struct found_dirs *f, const char *path)
     if (strcmp(path, f->config.volume.journal_dir) != 0 || !store_dir_read_cluster(path, &own))
         return false;
     for (const struct wanted_dir *w = f->discovery->dirs; w < f->discovery->dirs + f->discovery->count; w++) {
-        if (w->role != ROLE_OF_DATA || wanted_dir_is_missing(w))
+        if (w->role != ROLE_OF_DATA || !wanted_dir_can_be_read(w))
             continue;
         is_foreign = store_dir_read_cluster(w->path, &other) && strcmp(own.id, other.id) != 0 && !uuid_succeeds(own.id, other.id) &&
                      !uuid_succeeds(other.id, own.id);

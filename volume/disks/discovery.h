@@ -4,6 +4,7 @@
 #ifndef DFS_VOLUME_DISKS_DISCOVERY_H
 #define DFS_VOLUME_DISKS_DISCOVERY_H
 
+#include <errno.h>
 #include <stdatomic.h>
 
 #include "volume/base/options.h"
@@ -71,6 +72,12 @@ static inline bool wanted_dir_holds_volumes(const struct wanted_dir *w)
 static inline bool wanted_dir_is_missing(const struct wanted_dir *w)
 {
     return w->why_missing[0] != '\0' && !atomic_load(&w->has_returned);
+}
+
+/* It is neither missing nor on a disk that hangs. */
+static inline bool wanted_dir_can_be_read(const struct wanted_dir *w)
+{
+    return w->found->error != ETIMEDOUT && !wanted_dir_is_missing(w);
 }
 
 /* Checks a data directory that is to be taken into use after the start.  DFS_ENOTFOUND: it does not exist, cannot be read, or lies
