@@ -15,6 +15,9 @@ LIMIT_FACTOR = 15
 BUDGETS_CPU_S = {'quick': 220, 'gate': 925, 'slow': 2825}
 # A step that needs more gets fewer rounds or seeds, and its long form goes to a later tier or a soak target.
 STEP_LIMITS_CPU_S = {'quick': 30, 'gate': 30, 'slow': 120}
+# These emulate a machine or compile dfs, and have no shorter form.  Only the budget of their tier limits them.
+UNLIMITED_STEPS = ('lint/clang', 'fs/test_nfs_kernel', 'fs/test_nfs_differential',
+                   *('disks/test_' + x for x in ('attached_host', 'attached_node', 'host_events', 'kernel_client')))
 
 
 class Duration(typing.NamedTuple):
@@ -38,7 +41,7 @@ def budget_faults(recorded, steps, budgets=BUDGETS_CPU_S):
         used = {step.name: recorded.get(step.name, Duration(0)).cpu_s for step in steps if step.tier == tier}
         for name in (name for name, cpu_s in used.items() if cpu_s is None):
             yield f'{name} has no recorded CPU time; run `make test-step STEP={name} RECORD=1`'
-        for name in (name for name, cpu_s in used.items() if (cpu_s or 0) > STEP_LIMITS_CPU_S[tier]):
+        for name in (name for name, cpu_s in used.items() if (cpu_s or 0) > STEP_LIMITS_CPU_S[tier] and name not in UNLIMITED_STEPS):
             yield f'{name} takes {used[name]} s of CPU time, and a step of the tier {tier} may take {STEP_LIMITS_CPU_S[tier]} s'
         if (total_s := sum(filter(None, used.values()))) > budget_s:
             yield f'the steps of the tier {tier} take {total_s:.0f} s of CPU time, and its budget is {budget_s} s'

@@ -18,7 +18,7 @@ soak-sim soak-full soak-s3: $(MISTAKEN)
 deps-soak:
 	@$(call FIND_MISSING,$(DEPS_SOAK)); $(INSTALL_MISSING)
 
-soak-repeats: test-deps ## repeat steps under sanitizers, in real time and on a newer kernel; it takes PART and RESUME like test-slow
+soak-repeats: test-deps ## repeat steps under sanitizers, in real time, on a newer kernel and at length; it takes PART and RESUME like test-slow
 	@$(SUBMAKE) tests-fetch TIER=repeats
 	$(call BUILD_PROGRAMS,$(call WITH_COPY,$(shell $(RUN_TESTS) --tier repeats --programs)))
 	@$(RUN_TESTS) --tier repeats

@@ -15,7 +15,7 @@ if sys.version_info < (3, 14):
     sys.exit('the tests need Python 3.14 or newer')
 
 # `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth.  The last,
-# `make soak-repeats`, only repeats steps of the others: under a sanitizer, in real time, or on another kernel.
+# `make soak-repeats`, only repeats steps of the others: under a sanitizer, in real time, on another kernel, or in a longer form.
 GATE_TIERS = ('lint', 'quick', 'gate')
 TIERS = (*GATE_TIERS, 'slow', 'repeats')
 
@@ -96,7 +96,7 @@ ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_
 ALSO_NEWER_KERNEL = tuple('disks/test_' + x for x in ('guest', 'kernel_client', 'attached_host', 'host_events', 'csi_guest'))
 # In the gate, these nemeses inject only a share of their kinds of fault.  `make test-slow` runs them with all.
 FAULT_PERCENTS = {'rotational/nemesis/test_s3': 40}
-# The gate leaves out these long cases, and `make test-slow` runs only them.  In the gate, nemesis/test_ssd has
+# The tier of the script leaves out these long cases, and the next one after the gate runs only them.  In the gate, nemesis/test_ssd has
 # disks with three replicas, and nemesis/test_partial_failures has file systems with keys and TLS.
 SLOW_CASES = {
     'admin/test_chart': 'a_wrong_value|a_change_keeps',
@@ -116,6 +116,7 @@ SLOW_CASES = {
                                    'a_partition_that_waits|the_rest_of',
     'mirror/test_offline_tenant': 'ten_minutes|each_tenant_keeps',
     'monitoring/test_faulty_node': 'a_node_',
+    'nemesis/test_all_host_events': 'incident plain',
     'nemesis/test_backup_operator': 'episode 0|episode 3|episode 5',
     'nemesis/test_damage': 'lost_tail|raft_log',
     'nemesis/test_disks': 'nemesis 002',
@@ -192,7 +193,7 @@ def integration_steps(root, dfs, prefix, env, scale):
             continue
         is_simulated = simulation.is_wanted(head)  # otherwise it needs a lane's ports
         tier = 'gate' if simulation.is_declared(head) else 'slow'
-        if line := re.search(r'^tier: (quick|gate|slow)\b', head, re.M):
+        if line := re.search(r'^tier: (quick|gate|slow|repeats)\b', head, re.M):
             tier = line[1]
         out.append(Step(f'{prefix}{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env, tier, is_simulated))
     return out
@@ -210,7 +211,7 @@ def split_off_slow_cases(step):
     if step.name not in SLOW_CASES:
         return [step]
     return [step.variant('', {'EXCEPT': SLOW_CASES[step.name], 'DFS_TEST_RELEASES': 'fail'}, step.tier),
-            step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow')]
+            step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow' if step.tier in GATE_TIERS else 'repeats')]
 
 
 def split_off_all_faults(step):

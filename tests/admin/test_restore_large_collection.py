@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A collection of 100,000 blobs, or of BLOBS, is removed, purged, and restored beside a load.  It runs in real time, because it
 prints how long the restore takes.
-tier: slow"""
+tier: repeats, after test_restore_collection.py"""
 import os
 import sys
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The long form of test_symptoms.py: every fault in every layout.
-tier: slow
+tier: repeats, after test_symptoms.py
 sim: yes"""
 import os
 import sys

@@ -2,7 +2,7 @@
 """The seeds with which soak_sim.py has once found a bug.  A change of the program or the simulation gives a seed another schedule, so each
 bug also has a direct test.
 scale: full
-tier: slow"""
+tier: repeats, after test_erasure.py"""
 import os
 import sys
 

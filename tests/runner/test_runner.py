@@ -68,7 +68,7 @@ def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
     rest = [STEPS['releases/' + name] for name in shortened]
     c.equal('one with a release', {(step.tier, step.env['DFS_TEST_RELEASES']) for step in rest}, {('slow', 'only')})
     c.equal('a long one', [(STEPS['long/' + name].tier, STEPS['long/' + name].env) for name in steps.SLOW_CASES],
-            [('slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
+            [('repeats' if STEPS[name].tier == 'slow' else 'slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
     c.equal('a fault', {(STEPS['long/' + name].tier, STEPS['long/' + name].env.get('FAULT_PERCENT')) for name in steps.FAULT_PERCENTS},
             {('slow', None)})
 
@@ -128,8 +128,13 @@ def the_repeats_differ_from_their_originals(c):
 
 
 def a_release_leaves_out_only_repeats(c):
+    def original_of(step):
+        first, _, rest = step.name.partition('/')
+        if first not in steps.SUBJECTS:
+            return rest
+        return first + '/' + re.search(r'^tier: repeats, after (\w+)', pathlib.Path(step.argv[1]).read_text(), re.M)[1]
     needed = {name for name, step in STEPS.items() if step.tier != 'repeats'}
-    c.equal('repeats without an original', [name for name in STEPS.keys() - needed if name.partition('/')[2] not in needed], [])
+    c.equal('repeats without an original', [name for name in STEPS.keys() - needed if original_of(STEPS[name]) not in needed], [])
     wanted = [f'{sanitizer}/{subject}/' for sanitizer in ('asan', 'tsan') for subject in steps.SUBJECTS if subject not in ('runner', 'sim')]
     c.equal('subjects without a sanitized script', [prefix for prefix in wanted if not any(x.startswith(prefix) for x in needed)], [])
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The three nodes of docs/deployment.md are 70 % full of blobs, objects, a disk and files, and live through sixty nights without an
 operator.  Each snapshot is read just before it is replaced.  A write that fails ends the script.
-tier: slow
+tier: repeats, after test_nights.py
 sim: yes"""
 import os
 import sys
