@@ -12,6 +12,7 @@ from kit.checks import Checks, arguments
 from kit.manual import commands
 from kit.nbd import Disks, Gateway
 from kit.node import Server
+from kit.security.machines import key_of, key_path, write_dfs_key
 from kit.system import run
 from kit.wait import PATIENCE_S, wait_for
 
@@ -52,6 +53,7 @@ shell(f'ip link set lo up; ip link add br0 address 02:00:00:00:00:01 type bridge
 server = Server(o.dfs, options=[f'-ip={HOST}', '-ip.bind=0.0.0.0'])
 Disks(o.dfs, server.master).create('vm1')
 with Gateway(o.dfs, server.master.replace('127.0.0.1', HOST), [f'-whiteList={HOST}'], host=GATEWAY_HOST) as gateway:
+    write_dfs_key(key_path(gateway), key_of(server).keys, key_of(server).masters)
     boot(gateway)
     options = re.search(r'driver=nbd\S*?(?=,if=)', commands('docs/disks.md', 'QEMU and libvirt'))[0]
     options = options.replace('127.0.0.1', GATEWAY_HOST).replace('10809', str(gateway.address[1]))
