@@ -84,11 +84,12 @@ def as_dfs_answers(s, paths):
     for path in paths:
         status, headers, body = ask(s.volume, path)
         e = {'path': path, 'status': status}
+        if volumes[int(split_fid(path)[0])]['Ttl']['Count']:
+            e['also_allowed'] = [404]  # its time may have passed
+            headers.pop('expires', None)  # dfs computes it for each read, and weed sends none
         if status == 200:
             e.update(size=len(body), sha256=ExpectedFiles.digest(body),
                      headers={k.title(): v for k, v in headers.items() if k not in TRANSPORT})
-        if volumes[int(split_fid(path)[0])]['Ttl']['Count']:
-            e['also_allowed'] = [404]  # its time may have passed
         entries.append(e)
     return entries
 
