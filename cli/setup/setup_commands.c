@@ -17,11 +17,14 @@
 #include "conf/environment.h"
 #include "conf/security.h"
 #include "master/machines/token.h"
+#include "net/client/survey_rejection.h"
+#include "net/sys/clock.h"
 #include "net/sys/text_file.h"
 
 #define WANTED_MASTERS  3u
 #define TOKEN_SECONDS   3600u
 #define TOKEN_INPUT_MAX 4096u
+#define SURVEY_PAUSE_MS 250u
 #define NODE_PORTS      "8080, 9333, 18080, 18332, 18333, 19333 and 29333"
 
 /* What a dfs.key says, without its secrets. */
@@ -60,14 +63,41 @@ static int check_no_data(const struct service *s, const struct config *options)
         dir, s->config.master.dir, s->config.common.dir);
 }
 
+/* A master that is busy with the new node may miss a survey. */
+static int await_master(const char *tool, const struct tool_options *o, struct survey **out)
+{
+    uint64_t until_ms = clock_mono_ms() + ADMIN_PATIENCE_MS;
+    struct survey *s;
+    int status;
+
+    while ((status = survey_masters(tool, o, &s)) == 0 && survey_best(s) == NULL) {
+        const struct surveyed *m = survey_first_failure(s);
+
+        if (m->is_denied || clock_mono_ms() >= until_ms)
+            status = tool_complain(tool, "the node runs, but the master %s %s: %s. Correct that, and run this command again",
+                                   m->name, m->is_denied ? "rejects it" : "does not respond", m->error);
+        survey_free(s);
+        if (status != 0)
+            return status;
+        clock_sleep_ms(SURVEY_PAUSE_MS);
+    }
+    if (status == 0)
+        *out = s;
+    return status;
+}
+
 /* Prepares calls to these masters with the service's key. */
 static int open_admin(struct admin *a, struct config *c, const struct service *s, const char *masters)
 {
+    int status;
+
     c->tool.server = masters;
     if (setenv(KEY_PATH_VARIABLE, s->key_path, true) != 0 || security_start(c, CMD_TOKEN) != 0 ||
         machine_start_command(c, CMD_TOKEN, NULL) != 0)
         return 2;
-    return admin_open(a, s->tool, &c->tool);
+    if ((status = admin_open_for_servers(a, s->tool, &c->tool)) == 0 && (status = await_master(s->tool, &c->tool, &a->survey)) != 0)
+        admin_close(a);
+    return status;
 }
 
 /* ---- dfs init ---- */

@@ -4,6 +4,7 @@ interrupted run.  The cases build on each other.  test_deployment.py uses the cl
 tier: slow"""
 import os
 import sys
+import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -14,6 +15,7 @@ from kit.wait import wait_for
 KEY = '/var/lib/dfs/dfs.key'
 ODD = '/data/my-disk #1 %i $HOME'
 AS_USER = 'install -d -o nobody /srv/user; setpriv --reuid nobody --regid nogroup --clear-groups env HOME=/srv/user '
+STALL_S = 8  # more than the default -timeout of other commands
 WITHOUT_SYSTEMD = "unshare --mount sh -c 'mount -t tmpfs none /run; \"$@\"' sh "
 
 
@@ -112,6 +114,12 @@ def join_is_repeated(c):
     first.type(f'dfs token rm {token} || true')
     for _ in range(2):
         c.ok('the same token finishes the job', 'runs no master' in second.type(f'echo " {token}" | dfs join -'))
+    first.type('systemctl kill --signal=STOP dfs-server')
+    thaw = threading.Timer(STALL_S, first.type, ['systemctl kill --signal=CONT dfs-server'])
+    thaw.start()
+    status, text = second.attempt(f'dfs join {token}')
+    thaw.join()
+    c.ok('it waits for a master that stalls', status == 0, text)
     c.equal("the operator's settings stay", second.path(INI).read_text(), own)
     wait_for('the node', lambda: f'{second.host}:8080' in second.type('dfs node ls'))
     check_rejected(c, second, 'founding on it', 'dfs init', 'already belongs')
