@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, given a follower of three dfs masters, and through changes of the leader.
 scale: full
-tier: slow"""
+tier: slow
+key: none, because weed shell cannot prove one, and changes the masters"""
 import os
 import re
 import subprocess
