@@ -11,6 +11,14 @@ FAILING_S = 15  # the ten seconds of the finding, and its way to the leader
 GAP_S = 4  # after a longer time without a request, the failures may have ended
 STATUS_TIMEOUT_S = 3
 CLIENT_REASONS = 'volume', 'readonly', 'full', 'maintenance', 'stopping', 'gzip', 'manifest'
+COPIED_KEY = 'has a copy of the dfs.key of'
+
+
+def reports_no_fault(health: dict) -> bool:
+    """The hosts of a test share one machine, so volume servers copy the dfs.key of a master.  That puts the cluster at risk from its
+    start, and says nothing about requests."""
+    problems = [f['What'] for f in health.get('Findings', []) if f['Severity'] != 'fine']
+    return health.get('Status') == 0 or (bool(problems) and not health['LeftOut'] and all(COPIED_KEY in what for what in problems))
 
 
 @dataclasses.dataclass
@@ -36,8 +44,7 @@ class StatusRule:
             n.volume == address and n.dfs != self.cluster.dfs for n in self.cluster.volume_servers())
 
     def is_healthy(self) -> bool:
-        verdicts = [n.get('/cluster/health', STATUS_TIMEOUT_S).get('Status') for n in self.cluster.awake()]
-        return set(verdicts) == {0}
+        return {reports_no_fault(n.get('/cluster/health', STATUS_TIMEOUT_S)) for n in self.cluster.awake()} == {True}
 
     def observe(self, address: str, method: str, status: int, headers: dict[str, str]) -> None:
         key, now = (address, 'reads' if method in ('GET', 'HEAD') else 'writes'), time.monotonic()
