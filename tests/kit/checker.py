@@ -29,7 +29,7 @@ WRITTEN = (200, 201, 204)
 
 Replica = collections.namedtuple('Replica', 'server center rack content digest')  # the digest as the server tells it, or None
 Volume = collections.namedtuple('Volume', 'id replication replicas legacy')
-# A run of `dfs status` that exited 0, and the requests made right after it: `ended` is the end of the last, `failure` one that failed or None,
+# A run of `dfs status` without a fault, and the requests right after it: `ended` is the end of the last, `failure` one that failed or None,
 # and `stretch` the factor of the time limits at that moment.
 Green = collections.namedtuple('Green', 'began ended failure stretch', defaults=(1,))
 # The acknowledgement of a put to a replicated volume.  `min_replicas` is the cluster's setting and `wanted` the size of the placement.
@@ -214,13 +214,13 @@ def false_greens(h):
     """whenever dfs status exits 0, a write and a read succeed, unless a fault began in the last 15 s"""
     def awaits_probe(g):
         return 'has not responded for' in g.failure.said and any(0 <= g.failure.began - end <= SUSPICION_S * g.stretch for _, end in h.faults)
-    return [Finding(f'dfs status exited 0 at {clock(g.began)}, and then {g.failure}', g.failure.fid, at=g.ended)
+    return [Finding(f'dfs status reported no fault at {clock(g.began)}, and then {g.failure}', g.failure.fid, at=g.ended)
             for g in greens_after_detection(h) if g.failure and not awaits_probe(g)]
 
 
 def unnoticed_disks(h):
     """dfs status does not exit 0 once a disk has hung or been dead for 15 s"""
-    return [Finding(f'dfs status exited 0 at {clock(g.began)}; a disk had failed at {clock(began)}')
+    return [Finding(f'dfs status reported no fault at {clock(g.began)}; a disk had failed at {clock(began)}')
             for g in h.greens for began, ended in h.failed_disks if began + DETECTION_S * g.stretch < g.began and g.ended < ended]
 
 

@@ -618,7 +618,7 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             judge(c, caller, audit(caller, checker.SETTLE_S - checker.DETECTION_S - OBSERVED_S))
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
         c.equal('every placement had files', {v.replication for v in h.volumes if v.replicas and v.replicas[0].content}, set(placements))
-        c.ok('dfs status exited 0 at times', h.greens)
+        c.ok('dfs status reported no fault at times', h.greens)
         if pace.is_search:  # a server corrects a wrong digest, so the audit at the end rarely meets one
             c.equal('no server has found its digest wrong', [x for v in s.volume_nodes for x in WRONG_DIGEST.findall(v.log_text())][:3], [])
         degraded = len(checker.degraded_writes(h))

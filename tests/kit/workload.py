@@ -14,7 +14,8 @@ from kit.checker import DECLINED, DONE, FAILED, GARBAGE, GONE, GRACE_S, SEALED, 
 from kit.client import BINARY, Client, NoResponse, json_of
 from kit.disks import Disks
 from kit.pace import mean_pause_s
-from kit.system import run
+from kit.status_rule import reports_no_fault
+from kit.system import json_in, run
 from kit.wait import PATIENCE_S
 
 LARGE_BYTES = 500000  # half of the large files are long enough for direct writes
@@ -243,14 +244,15 @@ def during_stall(stalls, began, ended):
 
 
 class StatusCheck:
-    """A step for Workers: runs `dfs status`.  If that exits with 0, writes a new file with each placement and reads it back."""
+    """A step for Workers: runs `dfs status`.  If that reports no fault, writes a new file with each placement and reads it back."""
 
     def __init__(self, caller, placements):
         self.caller, self.s, self.placements = caller, caller.s, placements
 
     def __call__(self, rng):
         began = time.monotonic()
-        if run([self.s.dfs, 'status', '-master=' + self.s.masters])[0] == 0:
+        status, said = run([self.s.dfs, 'status', '-json', '-master=' + self.s.masters])
+        if status == 0 or (status == 1 and reports_no_fault(json_in(said))):
             failure = next(filter(None, (self.write_and_read(rng, placement) for placement in self.placements)), None)
             self.caller.history.greens.append(Green(began, time.monotonic(), failure, self.caller.history.stretch))
 
