@@ -9,7 +9,7 @@ SOAKS := soak-damage soak-million soak-models soak-rolling soak-kills soak-nemes
 SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
 SOAKS += soak-attached soak-csi soak-one-file soak-partial soak-membership soak-room soak-repeats
 SOAK_SECONDS ?= 3600
-soak: deps ## run all soak tests (eight hours); tests/SOAK.md lists the target of each
+soak: deps ## run all soak tests (over eight hours); tests/SOAK.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
 
 # These shorten the days of S3, which the release does not allow.
