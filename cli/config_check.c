@@ -130,8 +130,8 @@ static bool is_same_directory(const struct wanted_dir *a, const struct wanted_di
 
     if (strcmp(a->path, b->path) == 0)
         return true;
-    return wanted_dir_can_be_read(a) && wanted_dir_can_be_read(b) && stat(a->path, &x) == 0 && stat(b->path, &y) == 0 && x.st_dev == y.st_dev &&
-           x.st_ino == y.st_ino;
+    return wanted_dir_can_be_read(a) && wanted_dir_can_be_read(b) && stat(a->path, &x) == 0 && stat(b->path, &y) == 0 &&
+           x.st_dev == y.st_dev && x.st_ino == y.st_ino;
 }
 
 /* No master accepts a server with directories of two clusters. */
