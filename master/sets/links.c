@@ -133,6 +133,7 @@ bool links_take_report(struct session *session, const DfsPb__SetHeartbeat *b)
         l->busy_cpu_until_ms = loop_now_ms(session->controller->loop) + OVERLOAD_MS;
     take_own_fault(session, b->own_fault);
     l->unreachable_count = 0;
+    l->loses_large_packets = false;
     for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
         const struct data_node *n = topology_node_at(session->controller->topology, bytes_str(b->unreachable[i]));
 
@@ -144,6 +145,7 @@ bool links_take_report(struct session *session, const DfsPb__SetHeartbeat *b)
             continue;
         n->session->was_faulty = true;
         session->controller->has_had_broken_link = true;
+        l->loses_large_packets |= fault != NULL && fault->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS;
         l->is_only_late[l->unreachable_count] = is_lateness(fault);
         l->unreachable[l->unreachable_count++] = n->session;
         take_evidence(session, n->session, fault);

@@ -160,7 +160,7 @@ bool verdict_excuses_master(const struct controller *controller, const char *add
 {
     const struct session *session = node_roles_find(controller, OWN_MASTER, address);
 
-    return session != NULL && links_excuses(session);
+    return session != NULL && links_excuses(session) && !session->links.loses_large_packets;
 }
 
 static bool verdict_on_lone_gateway(const struct controller *controller, const struct linked_gateway *g, struct verdict *out)
