@@ -216,6 +216,8 @@ static void add_move(struct batch *b, const struct set_view *s, const struct dec
     struct move m = {s->set.volume_id, location, (uint8_t)set_record_role(&s->set, location),
                      (uint8_t)set_record_role(&decision->set, location), CAUSE_DISCOVERED};
 
+    if (replica != NULL && decision->causes[replica - s->replicas] == CAUSE_CREATED_DEGRADED)
+        m.from = ROLE_OUTSIDE; /* even if an unmanaged set has counted it meanwhile */
     if (m.from == m.to)
         return;
     m.cause = replica != NULL            ? decision->causes[replica - s->replicas]
