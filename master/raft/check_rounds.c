@@ -110,6 +110,20 @@ static uint32_t count_failures(const struct node *n)
     return failures;
 }
 
+/* Whether the checks between this master and most voters fail, in either direction, and even if that is excused. */
+static bool fails_with_most(const struct node *n)
+{
+    const struct member_list *members = &n->consensus.member_list;
+    uint32_t count = 0;
+
+    for (const struct member *m = members->members; m < members->members + members->count; m++) {
+        const struct check_result *theirs = find(results_of(n, m), n->raftlog.self_id);
+
+        count += m->role == MEMBER_VOTER && (check_rounds_fails_here(n, m) || (theirs != NULL && !ports_work(theirs->ports)));
+    }
+    return count > member_list_voters(members) / 2;
+}
+
 void check_rounds_step(struct node *n, uint64_t wanted_ms)
 {
     const struct member *self = member_list_find(&n->consensus.member_list, n->raftlog.self_id);
@@ -128,6 +142,7 @@ void check_rounds_step(struct node *n, uint64_t wanted_ms)
     round->failures = failures;
     round->wanted_ms = max_u64(round->wanted_ms, wanted_ms);
     v = check_rounds_votes(n, self, round->began_ms);
+    round->is_accused = !check_votes_pass(&v) && (round->is_accused || fails_with_most(n));
     if (check_votes_fail(&v))
         round->acquitted_ms = 0;
     else if (check_votes_acquit(&v))

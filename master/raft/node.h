@@ -66,6 +66,7 @@ struct node {
         uint64_t began_ms, wanted_ms;
         uint64_t acquitted_ms; /* raft_view */
         uint32_t failures;     /* that the voters reported at the last step */
+        bool is_accused;       /* raft_view */
         bool is_asked;         /* its status still names the round */
     } round;
 

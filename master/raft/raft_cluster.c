@@ -102,6 +102,7 @@ static void show_no_leader(struct raft_view *v)
 {
     v->role = MASTER_FOLLOWER;
     v->leader_epoch = v->acquitted_ms = v->check_round_ms = 0;
+    v->is_accused = false;
     v->leader[0] = '\0';
     v->since_s = clock_wall_s();
     snprintf(v->trouble, sizeof v->trouble, "%s", SILENT_THREAD_TEXT);

@@ -147,6 +147,7 @@ struct raft_view {
     uint64_t lost_term_base;             /* that master's; the loss is recorded once this log has a higher one */
     uint64_t check_round_ms; /* the round of checks that the leader asks for (check_rounds.h); 0 = none */
     uint64_t acquitted_ms;   /* on the leader: when the last round began that has not found it faulty; 0 = none */
+    bool is_accused;         /* on the leader: checks with most voters have failed, excused or not, and it has not passed since */
     uint32_t check_limit_ms; /* raft_check_limit_ms() */
     bool is_unsteady;        /* another master leads, and says that this node is held down or loses packets */
     uint64_t leader_changes;

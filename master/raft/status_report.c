@@ -307,6 +307,7 @@ static void fill_leader(const struct node *n, struct status_report *t, const str
     v->check_round_ms = p != NULL ? p->status.check_round_ms : self->check_round_ms;
     v->is_unsteady = p != NULL && p->status.you_are_unsteady;
     v->acquitted_ms = n->round.acquitted_ms;
+    v->is_accused = n->round.is_accused;
     v->check_limit_ms = raft_check_limit_ms(n->options.election_timeout_ms);
     v->leader_changes = t->view.leader_changes;
     v->since_s = t->view.since_s != 0 && strcmp(v->leader, t->view.leader) == 0 ? t->view.since_s : clock_wall_s();

@@ -17,7 +17,7 @@ bool check_votes_fail(const struct check_votes *v)
     return v->failures > v->voters / 2;
 }
 
-static bool check_votes_pass(const struct check_votes *v)
+bool check_votes_pass(const struct check_votes *v)
 {
     return v->passes > v->voters / 2;
 }

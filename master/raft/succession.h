@@ -25,6 +25,7 @@ struct check_votes {
 
 /* Whether a majority of the voters says so.  One master's complaint therefore never counts. */
 bool check_votes_fail(const struct check_votes *v);
+bool check_votes_pass(const struct check_votes *v);
 /* Whether there is an outcome, and it is not that the master fails. */
 bool check_votes_acquit(const struct check_votes *v);
 

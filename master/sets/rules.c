@@ -690,7 +690,7 @@ static void order_excluded_out(const struct set_view *s, struct decision *decisi
 
     FOREACH_REPLICA (replica, s) {
         decision->again |= replica->exclusion == EXCLUSION_TENTATIVE;
-        if (replica->exclusion <= EXCLUSION_TENTATIVE || replica->role != ROLE_FULL)
+        if (replica->exclusion <= EXCLUSION_TENTATIVE || replica->role != ROLE_FULL || replica->is_kept)
             continue;
         if (is_out_awaited(s) || (replica->exclusion > EXCLUSION_CONFIRMED && has_enough))
             decision->orders[replica - s->replicas] = ORDER(STEP_DOWN);
@@ -717,11 +717,11 @@ static void take_back(const struct set_view *s, struct decision *decision, const
 }
 
 /* A leader that hears only its own node would make that the last current replica, and turning the node off would then make the
- * volume unreadable. */
+ * volume unreadable.  An accused one keeps all members, because its successor will need them when it excludes that node. */
 static bool is_kept_in_doubt(const struct set_view *s, const struct replica_view *replica, uint32_t staying)
 {
     return replica->role == ROLE_FULL && replica->in_doubt && !has_stepped_down(s, replica) &&
-           (staying < s->required || staying == 1);
+           (replica->is_kept || staying < s->required || staying == 1);
 }
 
 static void judge_members(const struct set_view *s, struct decision *decision, uint32_t staying)

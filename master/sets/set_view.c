@@ -116,6 +116,7 @@ static void add_replica(struct controller *controller, struct set_view *s, uint3
         .fenced = state & LOCATION_FENCED,
         .stopped = state & LOCATION_STOPPED,
         .in_doubt = state & LOCATION_IN_DOUBT,
+        .is_kept = state & LOCATION_IS_KEPT,
     };
     if (!replica->heard)
         replica->away_ms = p->state & LOCATION_HEARD ? loop_now_ms(controller->loop) : p->away_ms;

@@ -79,6 +79,7 @@ struct replica_view {
     bool fenced;                   /* its server is lost or stopping, and holds no lease any more */
     bool stopped;                  /* fenced because its server is down or stopping, not because it hangs */
     bool in_doubt;                 /* fenced, but the fault may be the leader's own */
+    bool is_kept;                  /* lost or excluded, but the masters' checks point to the leader */
     bool attends; /* its server has an Attend stream, and so follows -minReplicas */
     bool out_deferred;             /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                 /* a full member that was stopped, and has had no new generation since */

@@ -331,14 +331,16 @@ static bool is_in_doubt(const struct controller *controller, const struct locati
 {
     if (p->left || controller->ticked_ms >= p->away_ms + DOUBT_MAX_MS || raft_view(controller->raft)->member_count == 1)
         return false;
-    return controller->is_cut_off || !p->is_loss_confirmed;
+    return controller->is_cut_off || !p->is_loss_confirmed || raft_view(controller->raft)->is_accused;
 }
 
 static unsigned fence_of(const struct controller *controller, const struct location_note *p)
 {
+    unsigned kept = raft_view(controller->raft)->is_accused && is_in_doubt(controller, p) ? LOCATION_IS_KEPT : 0;
+
     if (!is_fenced(controller, p))
-        return 0;
-    return LOCATION_FENCED | (is_in_doubt(controller, p) ? LOCATION_IN_DOUBT : 0);
+        return kept;
+    return kept | LOCATION_FENCED | (is_in_doubt(controller, p) ? LOCATION_IN_DOUBT : 0);
 }
 
 /* The bits that say whether the server is up without that directory. */

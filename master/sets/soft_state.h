@@ -140,6 +140,7 @@ enum location_state {
     LOCATION_STOPPED = 128,
     LOCATION_MAY_RETURN = 256,
     LOCATION_IN_DOUBT = 512,
+    LOCATION_IS_KEPT = 1024,
 };
 
 struct location_note {

@@ -22,14 +22,14 @@
 /* A replica is a word: its role (Full, fIlling, Awaited, Outside), then any of
  *   ?  its server is away       !  and no lease covers it     w  legacy             -  no heartbeat names it
  *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
- *   q  the same, but the fault may be the leader's
+ *   q  the same, but the fault may be the leader's                k  and the leader is accused
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   D  a delete waits     e  an OUT was deferred beside it
  *   h  its disk hangs or hung       P  a put waits       n  its server has no Attend stream, as w has none       %  it has files
  *   v  it has been vacuumed         L  it is low on space             N  it has had no space for a put
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
  * REPLICA_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!qzgDeRhLNPn%vw-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!qkzgDeRhLNPn%vw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -49,6 +49,7 @@ static void add_replica(const char *word)
                                .report = &reports[i],
                                .fenced = strpbrk(word, "!qzg"),
                                .in_doubt = strchr(word, 'q'),
+                               .is_kept = strchr(word, 'k'),
                                .stopped = strpbrk(word, "zg"),
                                .dir_gone = strchr(word, 'g'),
                                .heard = strpbrk(word, "?!qzg") == NULL};
@@ -240,6 +241,7 @@ static void with_min_replicas(void **)
         {2, 1, DEGRADABLE, "FP Fz", "FA+"},
         /* A leader that may be the faulty one leaves as many members as a put needs, and never only one. */
         {3, 2, DEGRADABLE, "F F Fq", "FFA+"},
+        {3, 2, DEGRADABLE, "F F Fqk", "="},
         {3, 2, DEGRADABLE, "F Fq Fq", "="},
         {3, 2, DEGRADABLE, "FD Fqz Fqz", "="},
         {3, 2, DEGRADABLE, "F Fq Az", "="},
