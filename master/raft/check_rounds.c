@@ -124,6 +124,12 @@ static bool fails_with_most(const struct node *n)
     return count > member_list_voters(members) / 2;
 }
 
+/* The loss also breaks Raft's links for moments, and the voters then discard the checks that have failed. */
+bool check_rounds_leader_fails(const struct node *n, const struct check_votes *own)
+{
+    return check_votes_fail(own) || (n->round.is_accused && n->observed.loses_large_packets);
+}
+
 void check_rounds_step(struct node *n, uint64_t wanted_ms)
 {
     const struct member *self = member_list_find(&n->consensus.member_list, n->raftlog.self_id);
@@ -143,7 +149,7 @@ void check_rounds_step(struct node *n, uint64_t wanted_ms)
     round->wanted_ms = max_u64(round->wanted_ms, wanted_ms);
     v = check_rounds_votes(n, self, round->began_ms);
     round->is_accused = !check_votes_pass(&v) && (round->is_accused || fails_with_most(n));
-    if (check_votes_fail(&v))
+    if (check_rounds_leader_fails(n, &v))
         round->acquitted_ms = 0;
     else if (check_votes_acquit(&v))
         round->acquitted_ms = round->began_ms;

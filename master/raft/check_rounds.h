@@ -14,6 +14,8 @@ void check_rounds_step(struct node *n, uint64_t wanted_ms);
 
 /* What the voters say about that member.  Only the leader can tell whether a pass belongs to a round from since_ms on. */
 struct check_votes check_rounds_votes(const struct node *n, const struct member *m, uint64_t since_ms);
+/* Whether this leader fails its check by the votes on itself, or is accused (raft_view) while its node loses large packets. */
+bool check_rounds_leader_fails(const struct node *n, const struct check_votes *own);
 /* Whether this master's own check of that member has failed. */
 bool check_rounds_fails_here(const struct node *n, const struct member *m);
 /* Zeroed unless most voters fail that member; otherwise what most of them find at each port. */

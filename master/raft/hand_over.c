@@ -11,7 +11,7 @@ static enum leader_fault own_fault(const struct node *n)
 
     if (node_disk_rc(n) != 0)
         return LEADER_CANNOT_WRITE;
-    if (check_votes_fail(&votes))
+    if (check_rounds_leader_fails(n, &votes))
         return LEADER_FAILS_CHECK;
     if (n->observed.is_cut_off)
         return LEADER_CUT_OFF;

@@ -101,6 +101,7 @@ struct raft_observations {
     uint64_t unsteady_ids[RAFT_MEMBERS_MAX]; /* likewise, by verdict_finds_master_unsteady() */
     uint64_t excused_ids[RAFT_MEMBERS_MAX];  /* likewise, by verdict_excuses_master() */
     bool is_cut_off;
+    bool loses_large_packets; /* its own node, by verdict_master_loses_large_packets() */
 };
 
 /* Every master exchanges status with every other one, so followers know this as well as the leader. */

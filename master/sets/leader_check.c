@@ -222,6 +222,7 @@ static void note_verdicts(struct leader_check *k)
             is_judged && verdict_excuses_master(k->controller, master_name(member->address).text) ? member->id : 0;
     }
     k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(k->controller) || k->blocked_from[0] != '\0');
+    k->observed.loses_large_packets = judges && verdict_master_loses_large_packets(k->controller, k->self->address);
 }
 
 /* The port at which the last check could make no connection, or 0. */

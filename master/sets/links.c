@@ -22,6 +22,8 @@
 #define BUSY_MS     600000u
 /* Under an overload of equal servers, the queue moves from one to another.  So one that was slow within this time is not faster. */
 #define OVERLOAD_MS 30000u
+/* A leader that loses large packets itself hears the reports of that with gaps. */
+#define LARGE_LOSS_MS 10000u
 
 struct candidate {
     struct session *session;
@@ -133,7 +135,6 @@ bool links_take_report(struct session *session, const DfsPb__SetHeartbeat *b)
         l->busy_cpu_until_ms = loop_now_ms(session->controller->loop) + OVERLOAD_MS;
     take_own_fault(session, b->own_fault);
     l->unreachable_count = 0;
-    l->loses_large_packets = false;
     for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
         const struct data_node *n = topology_node_at(session->controller->topology, bytes_str(b->unreachable[i]));
 
@@ -145,7 +146,8 @@ bool links_take_report(struct session *session, const DfsPb__SetHeartbeat *b)
             continue;
         n->session->was_faulty = true;
         session->controller->has_had_broken_link = true;
-        l->loses_large_packets |= fault != NULL && fault->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS;
+        if (fault != NULL && fault->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS)
+            l->large_loss_until_ms = n->session->links.large_loss_until_ms = session->controller->ticked_ms + LARGE_LOSS_MS;
         l->is_only_late[l->unreachable_count] = is_lateness(fault);
         l->unreachable[l->unreachable_count++] = n->session;
         take_evidence(session, n->session, fault);

@@ -37,7 +37,7 @@ struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
     bool is_only_late[UNREACHABLE_PEERS_MAX];
     uint32_t unreachable_count;
-    bool loses_large_packets; /* it exchanges only small ones with one of them */
+    uint64_t large_loss_until_ms; /* either end of one of its links has lately reported that only small packets pass */
     char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
     bool says_blocked, says_expired; /* likewise, even if own_fault omits that */
     bool disks_are_slow, disks_are_fast, disks_recover, journal_dir_keeps_up;

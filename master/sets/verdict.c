@@ -156,11 +156,18 @@ bool verdict_finds_master_unsteady(const struct controller *controller, const ch
     return session != NULL && session->links.cause != VERDICT_NONE && is_unsteady(session);
 }
 
+bool verdict_master_loses_large_packets(const struct controller *controller, const char *address)
+{
+    const struct session *session = node_roles_find(controller, OWN_MASTER, address);
+
+    return session != NULL && controller->ticked_ms < session->links.large_loss_until_ms;
+}
+
 bool verdict_excuses_master(const struct controller *controller, const char *address)
 {
     const struct session *session = node_roles_find(controller, OWN_MASTER, address);
 
-    return session != NULL && links_excuses(session) && !session->links.loses_large_packets;
+    return session != NULL && links_excuses(session) && !verdict_master_loses_large_packets(controller, address);
 }
 
 static bool verdict_on_lone_gateway(const struct controller *controller, const struct linked_gateway *g, struct verdict *out)

@@ -47,8 +47,10 @@ bool verdict_on_gateway(const struct controller *controller, const char *address
 bool node_is_faulty(const struct controller *controller, const struct data_node *n, struct verdict *out);
 /* Whether the node of that master is held down or loses packets, so that requests to it succeed, but may each take seconds. */
 bool verdict_finds_master_unsteady(const struct controller *controller, const char *address);
+/* Whether a volume server has lately reported the loss of large packets on a link of that master's node. */
+bool verdict_master_loses_large_packets(const struct controller *controller, const char *address);
 /* Whether the node of that master is short of CPU time like most others, which explains why it fails their checks.  It
- * does not while the node's volume server reports that large packets are lost, because the checks need them too. */
+ * does not while the node loses large packets, because the checks need them too. */
 bool verdict_excuses_master(const struct controller *controller, const char *address);
 /* Fills in the next faulty gateway that has no volume server beside it.  *cursor starts at 0.  Returns false after the last. */
 bool verdict_next_lone_gateway(const struct controller *controller, uint32_t *cursor, struct verdict *out);
