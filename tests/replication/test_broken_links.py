@@ -15,7 +15,7 @@ from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.machines import make_machines
 from kit.network import make_network
-from kit.system import run
+from kit.system import json_in, run
 
 o = arguments(__doc__)
 checks = Checks()
@@ -54,8 +54,9 @@ def one_end_leaves_until_it_is_needed(c):
         s.settled()
         c.ok('a new leader keeps that choice', s.holds(lambda: in_sync(s, fid) == {a, third}, 8))
         c.equal('a write through the stale replica succeeds', b.write(fid, b'newer'), 201)
-        status, output = run([o.dfs, 'status', '-master=' + s.masters])
-        c.ok('the status names it', status != 0 and f'{b.volume} is excluded from writes' in output, output)
+        status, output = run([o.dfs, 'status', '-json', '-master=' + s.masters])
+        risks = [f['Doing'] for f in json_in(output)['Findings'] if f['Severity'] == 'at risk']
+        c.ok('the status names it as a risk', status != 0 and any(f'{b.volume} is excluded from writes' in x for x in risks), output)
         a.kill()
         s.wait('a write', lambda: third.write(fid, b'newest') in (201, 204))
         c.equal('it returns when the first end dies', (in_sync(s, fid), b.read(fid)), ({b, third}, b'newest'))
