@@ -122,7 +122,10 @@ def has_hot_window(server):
 
 
 def hot_reads(c, interface):
-    with S3Server(o.dfs, ['-volume.scrubDays=0']).up() as server, server.client() as s3:
+    """The gateway is separate, because one in the volume server's process copies cached chunks without a mapping."""
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up() as s, S3Gateway(o.dfs, s.masters).up() as gateway:
+        server, s3 = s.volume_nodes[0], gateway.client()
+
         def get(span):
             if interface == 'blob':
                 return ask(server.volume, '/' + fid, headers=headers_for(span))[::2]
@@ -133,8 +136,8 @@ def hot_reads(c, interface):
         for span in HOT_RANGES:
             data = rng.randbytes(SIZE)
             if interface == 'blob':
-                fid = server.wait('an id', lambda: server.assign().get('fid'))
-                server.wait('the write', lambda: server.write(fid, data) == 201)
+                fid, _ = s.assign('000')
+                s.wait('the write', lambda: ask(server.volume, '/' + fid, 'PUT', data)[0] in (201, 204))
             else:
                 s3.put(BUCKET, 'key', data).must()
             c.equal('before', {outcome(lambda: get(None), data) for _ in range(24)}, {'right'})
