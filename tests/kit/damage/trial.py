@@ -204,8 +204,14 @@ class Trial:
             for path in indexes.keys() & {self.fault.path.with_suffix('.idx'), self.fault.path.with_name('dfs.lock')}:
                 path.write_bytes(indexes[path])
 
+    def exclude_loss_of_entries_without_evidence(self) -> None:
+        """The last writes change no replica set, so no volume server can tell that a Raft log lacks them.  Every older log also lacks the
+        changes by which the stale node has left its sets."""
+        del self.history[-1]['master/raft/log']
+
     def only_current_member_boots(self) -> None:
         self.write_without_stale_node()
+        self.exclude_loss_of_entries_without_evidence()
         indexes = {path: path.read_bytes() for name, path in self.victim.files().items() if name.endswith(('.idx', 'dfs.lock'))}
         self.stop([self.victim, self.intact], is_orderly := self.rng.random() < 0.25)
         self.strike()
