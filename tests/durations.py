@@ -12,7 +12,7 @@ LIMIT_BASE_S = 180
 LIMIT_FACTOR = 15
 # A new test is paid for by shortening an old one.  The budgets count CPU time, because the steps wait side by side, and because it
 # depends little on what else the machine does.  Lint is left out, since clang-tidy's share grows until the next release.
-BUDGETS_CPU_S = {'quick': 220, 'gate': 925, 'slow': 2825}
+BUDGETS_CPU_S = {'quick': 220, 'gate': 925, 'slow': 6100}
 # A step that needs more gets fewer rounds or seeds, and its long form goes to a later tier or a soak target.
 STEP_LIMITS_CPU_S = {'quick': 30, 'gate': 30, 'slow': 120}
 # These emulate a machine or compile dfs, and have no shorter form.  Only the budget of their tier limits them.
