@@ -17,11 +17,11 @@
 #include "net/sys/own_fault.h"
 
 /* Disks that were only busy are no longer reported as slow this long after their load has ended (net/sys/disk_speed.h). */
-#define RECOVERY_MS 15000u
+#define RECOVERY_MS   15000u
 /* Such a server would be slow again as soon as it has caught up, so it is not excluded for this long. */
-#define BUSY_MS     600000u
+#define BUSY_MS       600000u
 /* Under an overload of equal servers, the queue moves from one to another.  So one that was slow within this time is not faster. */
-#define OVERLOAD_MS 30000u
+#define OVERLOAD_MS   30000u
 /* A leader that loses large packets itself hears the reports of that with gaps. */
 #define LARGE_LOSS_MS 10000u
 
