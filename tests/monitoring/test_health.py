@@ -100,7 +100,7 @@ def a_server_stands_still_and_is_given_up(c):
     with store().up() as s:
         health, volume = HealthCheck(c, s), fill_two_of_three(s)
         victim = s.converge().full(volume)[0].freeze()
-        said = health.expect(AT_RISK, 'server_down few_copies', victim.volume)
+        said = health.expect(AT_RISK, 'server_down few_copies', victim.volume, 'dfs node rm')  # the advice follows the leader's verdict
         victim.kill()
         c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (node rm .*)', said)[1].split()])[0], 0)
         health.fine('All 5 blobs have 2 verified replicas.')
