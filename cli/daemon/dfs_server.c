@@ -617,7 +617,7 @@ static bool admit_security(const struct process *p)
 
 static void record_security(struct process *p, bool forgets)
 {
-    const struct usable_dirs dirs = list_served_dirs(p);
+    const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
 
     p->protection = protection_in_effect();
     p->is_record_due = false;
