@@ -504,52 +504,29 @@ static int ask_to_reconnect(struct sender *s, const struct root_read *r)
     return rc;
 }
 
-static int resize(struct journal_admin *a, uint64_t id, const struct journal_request *request)
+/* Has the disk's holder apply a new size or collection, or applies it if there is no holder, until the root shows it. */
+static int change_disk(struct journal_admin *a, uint64_t id, const struct journal_request *request)
 {
     struct sender sender = {.admin = a, .request = request};
+    bool is_resize = request->kind == JOURNAL_REQUEST_RESIZE;
 
     for (bool has_applied = false;;) {
         struct root_read r = {.id = id};
         int rc = journal_admin_read(a, &r);
-        bool is_removed = r.root.is_removed, is_done = r.root.usage.size_bytes >= request->value;
+        bool is_removed = r.root.is_removed;
+        bool is_done = is_resize ? r.root.usage.size_bytes >= request->value : strcmp(r.root.collection, request->name) == 0;
 
         root_read_release(&r);
-        if (rc == 0 && is_done && request->name[0] != '\0' && r.lease_left_ms != 0)
+        if (rc == 0 && is_done && is_resize && request->name[0] != '\0' && r.lease_left_ms != 0)
             return ask_to_reconnect(&sender, &r);
         if (rc != 0 || is_done)
             return rc;
         if (is_removed)
             return journal_admin_fail(a, DFS_ENOTFOUND, "the disk has been removed");
         if (has_applied)
-            return journal_admin_fail(a, DFS_EINVAL, "the disk did not accept the size");
-        if (r.lease_left_ms != 0) {
-            rc = ask_holder(&sender, &r.reg, &r.report, r.lease_left_ms);
-        } else {
-            rc = journal_admin_hold(a, &(struct journal_open_options){.id = id}, request, 1);
-            has_applied = rc == 0;
-        }
-        if (rc != 0 && !lost_race(rc))
-            return rc;
-    }
-}
-
-/* The report has no size until the holder has renewed at this leader.  Until then the holder is simply asked. */
-static int change_collection(struct journal_admin *a, uint64_t id, const struct journal_request *request)
-{
-    struct sender sender = {.admin = a, .request = request};
-
-    for (bool has_applied = false;;) {
-        struct root_read r = {.id = id};
-        int rc = journal_admin_read(a, &r);
-        bool is_removed = r.root.is_removed, is_done = strcmp(r.root.collection, request->name) == 0;
-
-        root_read_release(&r);
-        if (rc != 0 || is_done)
-            return rc;
-        if (is_removed)
-            return journal_admin_fail(a, DFS_ENOTFOUND, "the disk has been removed");
-        if (has_applied)
-            return journal_admin_fail(a, DFS_EINVAL, "another command has set another collection meanwhile");
+            return journal_admin_fail(a, DFS_EINVAL, "%s",
+                                      is_resize ? "the disk did not accept the size"
+                                                : "another command has set another collection meanwhile");
         if (r.lease_left_ms != 0) {
             rc = ask_holder(&sender, &r.reg, &r.report, r.lease_left_ms);
         } else {
@@ -582,10 +559,8 @@ int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journ
 {
     int rc;
 
-    if (request->kind == JOURNAL_REQUEST_RESIZE)
-        return resize(a, id, request);
-    if (request->kind == JOURNAL_REQUEST_COLLECTION)
-        return change_collection(a, id, request);
+    if (request->kind == JOURNAL_REQUEST_RESIZE || request->kind == JOURNAL_REQUEST_COLLECTION)
+        return change_disk(a, id, request);
     while ((rc = change_pin(a, id, request)) == DFS_EAGAIN) { /* the pin must cover a tail, which only its user can replay */
         rc = journal_admin_hold(a, &(struct journal_open_options){.id = id}, request, 1);
         if (rc != 0 && !lost_race(rc))
