@@ -146,7 +146,7 @@ static int check_clusters(const struct config *c, const struct wanted_dir *dirs,
         if (first == NULL) {
             first = w->path;
             ours = mark;
-        } else if (strcmp(mark.id, ours.id) != 0 && !uuid_succeeds(mark.id, ours.id) && !uuid_succeeds(ours.id, mark.id)) {
+        } else if (!uuid_is_same_cluster(mark.id, ours.id)) {
             if (w->role != ROLE_OF_JOURNAL)
                 return config_error(NULL, where, "'%s' and '%s' belong to different clusters", first, w->path);
             note_unusable_journal_dir(c, "it belongs to another cluster");

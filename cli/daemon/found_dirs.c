@@ -142,7 +142,7 @@ bool found_dirs_is_foreign_journal(const struct found_dirs *f, const char *path)
     for (const struct wanted_dir *w = f->discovery->dirs; w < f->discovery->dirs + f->discovery->count; w++) {
         if (w->role != ROLE_OF_DATA || !wanted_dir_can_be_read(w) || !store_dir_read_cluster(w->path, &other))
             continue;
-        is_foreign = strcmp(own.id, other.id) != 0 && !uuid_succeeds(own.id, other.id) && !uuid_succeeds(other.id, own.id);
+        is_foreign = !uuid_is_same_cluster(own.id, other.id);
         if (!is_foreign)
             break;
     }

@@ -160,7 +160,7 @@ static int reserve_ids(struct collection_restore *r)
     const char *cluster_id = survey_text(r->servers.master.status, "TopologyId");
 
     r->ids = (struct fsm_ids){.key_high_water = r->backup.key_ceiling, .max_volume_id = (uint32_t)r->backup.max_volume_id};
-    r->is_foreign = strcmp(cluster_id, r->backup.cluster_id) != 0 && !uuid_succeeds(cluster_id, r->backup.cluster_id);
+    r->is_foreign = !uuid_continues(cluster_id, r->backup.cluster_id);
     if (r->is_foreign && is_content_of_saved_journals(r->w->run))
         return reject_gateways(r->w);
     if (r->is_foreign)

@@ -107,7 +107,7 @@ static bool is_of_other_cluster(const struct master_req *q)
     struct bytes id = http_params_get(&q->params, "cluster");
     const char *ours = sequencer_cluster_id(q->api->sequencer);
 
-    return uuid_is_text(id) && sequencer_settled(q->api->sequencer) && strcmp(ours, id.p) != 0 && !uuid_succeeds(ours, id.p);
+    return uuid_is_text(id) && sequencer_settled(q->api->sequencer) && !uuid_continues(ours, id.p);
 }
 
 /* It runs again once the machine is listed, and then responds as it does to a repeated request. */

@@ -122,7 +122,7 @@ static bool names_this_cluster(const struct heartbeats *heartbeats, const Master
     const char *ours = sequencer_cluster_id(heartbeats->sequencer);
 
     for (size_t i = 0; i < hb->n_cluster_ids && i < DATA_NODE_UUIDS_MAX; i++)
-        if (ours[0] != '\0' && (strcmp(ours, hb->cluster_ids[i]) == 0 || uuid_succeeds(ours, hb->cluster_ids[i])))
+        if (ours[0] != '\0' && uuid_continues(ours, hb->cluster_ids[i]))
             return true;
     return false;
 }

@@ -21,7 +21,7 @@
 
 static void claim_cluster(struct node_claim *c, const char *id)
 {
-    if (id[0] == '\0' || strcmp(id, c->cluster_id) == 0 || uuid_succeeds(c->cluster_id, id))
+    if (id[0] == '\0' || uuid_continues(c->cluster_id, id))
         return;
     c->was_used_before = true;
     snprintf(c->cluster_id[0] == '\0' || uuid_succeeds(id, c->cluster_id) ? c->cluster_id : c->odd_id, NODE_CLAIM_ID_MAX, "%s", id);

@@ -104,8 +104,8 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
         say(text, "master %s runs a release before " PREVIOUS_RELEASE ", which is too old for this cluster: upgrade it", p->name);
         return NOTICE_TOO_OLD;
     }
-    if (s->used && self->used && s->raft_cluster_id != self->raft_cluster_id && strcmp(s->cluster_id, self->cluster_id) != 0 &&
-        !uuid_succeeds(self->cluster_id, s->cluster_id) && !uuid_succeeds(s->cluster_id, self->cluster_id)) {
+    if (s->used && self->used && s->raft_cluster_id != self->raft_cluster_id &&
+        !uuid_is_same_cluster(s->cluster_id, self->cluster_id)) {
         say(text,
             "master %s belongs to another cluster, %s with %" PRIu64 " volumes; this one is %s with %" PRIu64
             " volumes.  Two clusters are never merged: correct -master.peers, or start the master that should change clusters on "

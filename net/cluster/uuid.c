@@ -65,3 +65,13 @@ bool uuid_succeeds(const char *id, const char *old)
             return false;
     return recovered_ms(id) > recovered_ms(old);
 }
+
+bool uuid_continues(const char *id, const char *old)
+{
+    return strcmp(id, old) == 0 || uuid_succeeds(id, old);
+}
+
+bool uuid_is_same_cluster(const char *a, const char *b)
+{
+    return uuid_continues(a, b) || uuid_continues(b, a);
+}

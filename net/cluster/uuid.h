@@ -20,5 +20,9 @@ bool uuid_is_text(struct bytes text);
 void uuid_make_successor(char id[UUID_BYTES + 1]);
 /* Whether `id` was derived from `old` in that way, in one step or several.  False for equal or invalid ids. */
 bool uuid_succeeds(const char *id, const char *old);
+/* Whether `id` equals or succeeds `old`. */
+bool uuid_continues(const char *id, const char *old);
+/* Whether either id continues the other, so that both name one cluster, before or after a recovery. */
+bool uuid_is_same_cluster(const char *a, const char *b);
 
 #endif

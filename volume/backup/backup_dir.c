@@ -206,7 +206,7 @@ int backup_info_claim(struct backup_info *info, const struct backup_info *cluste
 {
     if (info->restored_id[0] == '\0')
         uuid_new(info->restored_id);
-    else if (strcmp(cluster->cluster_id, info->cluster_id) != 0 && !uuid_succeeds(cluster->cluster_id, info->cluster_id))
+    else if (!uuid_continues(cluster->cluster_id, info->cluster_id))
         return console_error(c, "'%s' is the backup of another cluster (%s): use a new directory for this one (%s)", dir,
                              info->cluster_id, cluster->cluster_id);
     memcpy(info->cluster_id, cluster->cluster_id, sizeof info->cluster_id);

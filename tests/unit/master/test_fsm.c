@@ -105,9 +105,11 @@ static void a_recovered_cluster_names_all_before_it(void **)
     for (int i = 0; i < 3; i++) {
         uuid_make_successor(id);
         assert_true(uuid_succeeds(id, first) && !uuid_succeeds(first, id) && !uuid_succeeds(id, id) && !uuid_succeeds(id, ""));
+        assert_true(uuid_continues(id, first) && uuid_continues(id, id) && !uuid_continues(first, id));
+        assert_true(uuid_is_same_cluster(id, first) && uuid_is_same_cluster(first, id));
     }
     id[0] = '9';
-    assert_false(uuid_succeeds(id, first));
+    assert_false(uuid_succeeds(id, first) || uuid_is_same_cluster(id, first));
 }
 
 /* Returns the state that a snapshot of `a` rebuilds; it owns no memory. */

@@ -118,7 +118,7 @@ static bool is_among_other_clusters(const struct disk_location *loc)
     for (uint32_t i = 0; i < loc->store->location_count; i++) {
         const char *own = loc->cluster.id, *other = loc->store->locations[i]->cluster.id;
 
-        if (other[0] != '\0' && strcmp(own, other) != 0 && !uuid_succeeds(own, other) && !uuid_succeeds(other, own))
+        if (other[0] != '\0' && !uuid_is_same_cluster(own, other))
             return true;
     }
     return false;

@@ -1,7 +1,6 @@
 /* Opens a shard file, judges it by the footer of its manifest, and notices when another process changes it. */
 #include <fcntl.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -24,8 +23,7 @@ static bool is_foreign(const struct stored_shard *shard)
     pthread_mutex_lock(&loc->lock);
     struct cluster_mark own = loc->cluster;
     pthread_mutex_unlock(&loc->lock);
-    return shard->manifest.set_id == shard->set_id && own.id[0] != '\0' && strcmp(own.id, shard->manifest.cluster_id) != 0 &&
-           !uuid_succeeds(own.id, shard->manifest.cluster_id);
+    return shard->manifest.set_id == shard->set_id && own.id[0] != '\0' && !uuid_continues(own.id, shard->manifest.cluster_id);
 }
 
 static int read_footer(struct stored_shard *shard, const char *path)

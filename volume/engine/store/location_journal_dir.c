@@ -175,7 +175,7 @@ static int check_cluster(const struct disk_location *loc, char why[DIR_WHY_MAX])
     for (uint32_t i = 0; own[0] != '\0' && i < loc->store->location_count; i++) {
         const char *other = loc->store->locations[i]->cluster.id;
 
-        if (other[0] != '\0' && strcmp(own, other) != 0 && !uuid_succeeds(own, other) && !uuid_succeeds(other, own))
+        if (other[0] != '\0' && !uuid_is_same_cluster(own, other))
             return dir_fail(why, DFS_EDENIED, "'%s' belongs to another cluster than the data directories, and must be emptied",
                             loc->dir_as_given);
     }

@@ -93,7 +93,7 @@ static int check_identity(const struct disk_location *loc, const char *cluster_i
     const char *own = loc->cluster.id;
     int rc = 0;
 
-    if (own[0] != '\0' && strcmp(own, cluster_id) != 0 && !uuid_succeeds(cluster_id, own))
+    if (own[0] != '\0' && !uuid_continues(cluster_id, own))
         return dir_fail(why, DFS_EDENIED, "data directory '%s' belongs to cluster %s, and this server to %s%s",
                         loc->dir_as_given, own, cluster_id[0] != '\0' ? "cluster " : "no cluster yet", cluster_id);
     if (loc->read_only || (!is_preview && !has_durable_uuid(loc)))
