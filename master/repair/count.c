@@ -257,7 +257,7 @@ static void say_unavailable(struct repair *r, const struct condition *condition)
         remedy = "recover its blobs from the shards with `dfs ec join` (see `man dfs-check`), and only then write the volume off";
     if (last->dir_gone) {
         fate = "which has lost the directory";
-        unless = "Mount its disk, check -dir and -journalDir, and restart that server. If the disk is permanently lost";
+        unless = "Mount its disk, or correct -dir and -journalDir and restart that server. If the disk is permanently lost";
     } else if (replica_is_lost(last)) {
         fate = "where its files are broken";
         unless = "Fix the disk or restore the files, and restart that server. If that is impossible";

@@ -883,9 +883,9 @@ static void places_end_asking(struct places *p)
 const char *master_wrong_port_text(int status, struct bytes body)
 {
     if (bytes_contains(body, BYTES_LIT("<Error><Code>")))
-        return "-master names an S3 endpoint, not a master, whose default port is 9333";
+        return "the address names an S3 endpoint, not a master, whose default port is 9333";
     if (status == 400 && bytes_contains(body, BYTES_LIT(WIRE_NOT_A_FILE_ID)))
-        return "-master names a volume server, not a master, whose default port is 9333";
+        return "the address names a volume server, not a master, whose default port is 9333";
     return NULL;
 }
 
