@@ -2,6 +2,7 @@
  * standard error: standard output is that of `weed benchmark`, line by line. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "bench/benchmark_run.h"
 #include "bench/report/live.h"
@@ -68,7 +69,9 @@ void bench_around_print(FILE *out, const struct bench_run *run)
     if (run->phase_count > 0)
         print_resources(out, run);
     if (s->durability[0] != '\0')
-        fprintf(out, "durability of the server: %s%s\n", s->durability, run->o->fsync ? ", and -fsync" : "");
+        fprintf(out, "durability of the server: %s%s%s\n", s->durability,
+                strcmp(s->durability, "group") == 0 ? " (it flushes writes before it responds)" : "",
+                run->o->fsync ? ", and -fsync" : "");
     if (s->all_local)
         fprintf(out, "client and server shared this machine (%u cores)\n", run->mode.result.meta.cores);
     if (run->phase_count > 0)

@@ -108,7 +108,7 @@ def use_s3(directory, address):
 
 
 def benchmark(directory, master):
-    run(directory, 'benchmark', '-master', master, '-n', str(BLOBS), '-c', '16', '-list', 'ids', '-json', 'report.json')
+    run(directory, 'benchmark', '-server', master, '-n', str(BLOBS), '-c', '16', '-list', 'ids', '-json', 'report.json')
     with open(os.path.join(directory, 'report.json')) as f:
         phases = json.load(f)['phases']
     for phase, how in zip(phases, ('wrote and flushed', 'read and verified')):
@@ -137,7 +137,7 @@ def main():
             server.send_signal(signal.SIGTERM)
             if server.wait(30) != 0:
                 sys.exit(f'the server exited with status {server.returncode}')
-            print('\nThe server has stopped, and its data is removed. To keep one running: ./dfs server -dir ./data -s3')
+            print('\nThe server has stopped, and its data is removed. To keep one running: ./dfs server -dir ./data -s3 -fs -nbd')
         finally:
             if server.poll() is None:
                 server.kill()

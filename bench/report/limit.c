@@ -140,7 +140,7 @@ static const char *doubt(const struct evidence *e)
     if (e->part == PART_CLIENT || e->part_ns < SHARE_MIN * e->total_ns || e->part_ns < LEAD_MIN * e->second_ns)
         return "no part took most of the time";
     if (includes_loops && (e->load->neediest_loop >= LOOP_DOUBTED || (e->part == PART_NETWORK && server_busy(e) >= LOOP_DOUBTED)))
-        return "the client or the servers were close to the limit of their CPU time";
+        return "the client or the servers may have lacked CPU time";
     if (includes_loops && wakes_late(e))
         return "other programs kept the client's machine busy";
     if (includes_loops && e->part_ns / e->times->requests < SHORT_TRIP_NS)

@@ -51,6 +51,7 @@ static void save_ca(const char *certificate)
         line += n;
     }
     printf("export AWS_CA_BUNDLE=\"$PWD/%s\"\n" CLUSTER_CA_SHELL_LINES, name);
+    printf("# Keep %s with these lines, and run them in its directory.\n", name);
 }
 
 /* With other keys, scripts that read the output may have set another endpoint before. */
