@@ -660,6 +660,10 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
         return 0;
     if (command_table[cmd].args != NULL)
         return check_no_late_option(cmd, argc, argv, rest);
+    const char *last_comma = rest > 0 ? strrchr(argv[rest - 1], ',') : NULL;
+
+    if (rest > 0 && (argv[rest][0] == ',' || (last_comma != NULL && last_comma[1] == '\0')))
+        return config_error(command, NULL, "'%s' is not an option; write a list without spaces", argv[rest]);
     near = command_nearest(command, argv[rest]);
     if (near != NULL && command_is_verb(argv[rest], near + strlen(command) + 1))
         return config_error(command, NULL, "'%s' must come before the options: dfs %s [OPTION ...]", argv[rest], near);
@@ -669,10 +673,6 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
         return config_error(command, NULL, "unknown command '%s'; `dfs %s -h` lists the commands", argv[rest], command);
     if ((cmd == CMD_SERVER || cmd == CMD_VOLUME) && strchr(argv[rest], '/') != NULL) /* as MinIO takes it */
         return config_error(command, NULL, "'%s' is not an option; a data directory follows -dir", argv[rest]);
-    const char *last_comma = rest > 0 ? strrchr(argv[rest - 1], ',') : NULL;
-
-    if (argv[rest][0] == ',' || (last_comma != NULL && last_comma[1] == '\0'))
-        return config_error(command, NULL, "'%s' is not an option; write a list without spaces", argv[rest]);
     after = argc - rest - 1;
     if (after == 0)
         return config_error(command, NULL, "'%s' is not an option", argv[rest]);

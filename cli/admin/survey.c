@@ -84,8 +84,8 @@ void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX])
         snprintf(out, SURVEY_ADVICE_MAX, "start the masters, or name them with -master or DFS_MASTER");
     else if (o->unreadable_conf == NULL)
         snprintf(out, SURVEY_ADVICE_MAX,
-                 "only loopback was tried: if the masters have other addresses, as do those that wait for their peers, name them "
-                 "with -master or DFS_MASTER; otherwise start them");
+                 "only loopback was tried: if the masters have other addresses or still wait for their peers, name them with "
+                 "-master or DFS_MASTER; otherwise start them");
     else
         snprintf(out, SURVEY_ADVICE_MAX,
                  "this user may not read %.200s, which names the masters: run dfs as root or as a member of that file's group, or "

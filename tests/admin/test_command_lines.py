@@ -146,6 +146,7 @@ for words, says in (
         (['ec', 'rebuild'], 'cluster repair -now'),
         (['benchmark', 'xyzzyxyzzy'], "'xyzzyxyzzy' is not an option"),
         (['server', '-master.peers', 'n1,', 'n2,', 'n3'], "'n2,' is not an option; write a list without spaces"),
+        (['server', '-dir', '/data/a,', '/data/b'], 'without spaces'),
         (['server', './data', '--console-address', ':9001'], 'a data directory follows -dir'),
         (['volume', '/data'], 'a data directory follows -dir'),
         (['nbd', 'snap', 'create'], 'did you mean nbd snapshot'),
