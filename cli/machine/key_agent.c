@@ -28,15 +28,16 @@
 #include "net/text/ascii.h"
 #include "net/text/text_buffer.h"
 
-#define CALL_MS      2000u
-#define HURRY_MS     100u
-#define HURRY_FOR_MS 10000u
+#define CALL_MS        2000u
+#define HURRY_MS       100u
+#define HURRY_FOR_MS   10000u
+#define FOREIGN_LOG_MS 3600000u
 
 /* Its memory is excluded from core dumps. */
 struct agent {
     uint32_t id;
     uint64_t started_ms;
-    struct dfs_key own, other;
+    struct dfs_key own, other, spare;
     bool has_key_pair;
     uint64_t confirmed;        /* the generation that it reports */
     uint64_t spare_generation; /* that it has written to the spare path */
@@ -114,11 +115,29 @@ static int write_in_own_dir(const struct agent *a)
     return is_own ? dfs_key_write(dfs_key_path(), &a->own) : rc;
 }
 
+/* Whether the spare path has a file of another machine with none of our keys, which may be all that its cluster has. */
+static bool is_spare_foreign(struct agent *a)
+{
+    static struct log_gate rate;
+    const struct keyring *keys = &a->spare.shared.keys;
+    uint64_t skipped;
+    bool is_foreign = dfs_key_read(options.spare_path, &a->spare) == 0 && keys->count != 0 &&
+                      sodium_memcmp(a->spare.public_key, a->own.public_key, MACHINE_KEY_BYTES) != 0 &&
+                      (keyring_count() == 0 || keyring_count_shared(keys) == 0);
+
+    sodium_memzero(&a->spare, sizeof a->spare);
+    if (is_foreign && log_every(&rate, FOREIGN_LOG_MS, &skipped))
+        log_warning("'%s' has a key that this cluster does not use, so no spare copy replaces it; delete it if no other cluster "
+                    "needs it",
+                    options.spare_path);
+    return is_foreign;
+}
+
 /* Either copy lets the daemon start, so a failed disk does not stop a rotation. */
 static bool store_spare(struct agent *a)
 {
     if (options.spare_path[0] != '\0' && a->spare_generation != a->own.shared.generation && is_dir_in_use(options.spare_path) &&
-        dfs_key_write(options.spare_path, &a->own) == 0)
+        !is_spare_foreign(a) && dfs_key_write(options.spare_path, &a->own) == 0)
         a->spare_generation = a->own.shared.generation;
     return a->spare_generation != 0 && a->spare_generation == a->own.shared.generation;
 }

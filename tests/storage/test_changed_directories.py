@@ -15,6 +15,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster, ReplicaCluster
 from kit.node import empty_directory
+from kit.security.machines import read_dfs_key, write_dfs_key
 from kit.storage.bays import Bays
 from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S, eventually
@@ -183,9 +184,25 @@ def every_master_lacks_its_disk(c):
         c.equal('a clean stop', s.end(), {})
 
 
+def a_second_directory_has_another_key(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node, dirs = server_with_two_directories(s)
+        own, spare = read_dfs_key(f'{dirs[0]}/dfs.key'), f'{dirs[1]}/dfs.key'
+        foreign = write_dfs_key(spare, [os.urandom(32)])
+        s.up()
+        c.ok('a warning names the file of another cluster', eventually(lambda: any(spare in x for x in node.warnings())), node.warnings())
+        node.end()
+        c.ok('that file is unchanged', read_dfs_key(spare) == foreign)
+        for whose, keys, fields in ('an old copy', [os.urandom(32)], {'secret': own.secret}), ("another node's copy", own.keys, {}):
+            write_dfs_key(spare, keys, **fields)
+            s.up()
+            c.ok(f'{whose} is replaced', eventually(lambda: read_dfs_key(spare) == read_dfs_key(f'{dirs[0]}/dfs.key')))
+            node.end()
+
+
 checks = Checks()
 run_cases(checks, [a_directory_is_removed, a_directory_is_forgotten, a_forgotten_directory_returns, a_record_is_damaged,
                    (the_master_directory_is_forgotten, 'alone'), (the_master_directory_is_forgotten, 'in the journal directory'),
                    the_directory_with_the_masters_state_is_forgotten,
-                   the_index_disk_is_missing, every_master_lacks_its_disk])
+                   the_index_disk_is_missing, every_master_lacks_its_disk, a_second_directory_has_another_key])
 checks.done()
