@@ -183,8 +183,7 @@ static void find_lost_protection(const struct found_dirs *found, char why[PROTEC
     for (const struct wanted_dir *w = found->discovery->dirs; w < found->discovery->dirs + found->discovery->count; w++) {
         enum command_id part = w == found_dirs_of(found, CMD_MASTER) ? CMD_MASTER : CMD_VOLUME;
 
-        if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !wanted_dir_can_be_read(w) ||
-            found_dirs_is_foreign_journal(found, w->path))
+        if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !wanted_dir_can_be_read(w) || w->is_foreign)
             continue;
         if (protection_record_lack(&found->config, w->path, part) != LACKS_NOTHING &&
             protection_record_objects(&found->config, w->path, part, machine_finds_key_file(found), why))

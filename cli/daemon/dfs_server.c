@@ -533,6 +533,7 @@ struct usable_dirs {
     const char *master; /* or NULL */
 };
 
+/* Another cluster's journal directory is not served, and its record must not keep a restored cluster from generating a key. */
 static struct usable_dirs list_usable_dirs(const struct found_dirs *found, bool with_volume)
 {
     const struct config *c = &found->config;
@@ -542,7 +543,7 @@ static struct usable_dirs list_usable_dirs(const struct found_dirs *found, bool 
     if (with_volume && journal_dir_hangs(c->volume.journal_dir))
         listed_count--;
     for (uint32_t i = 0; i < listed_count; i++)
-        if (!wanted_dir_is_missing(&found->discovery->dirs[i]))
+        if (!wanted_dir_is_missing(&found->discovery->dirs[i]) && !found->discovery->dirs[i].is_foreign)
             dirs.volumes[dirs.volume_count++] = c->volume.dirs[i];
     if (found_dirs_can_run(found, CMD_MASTER))
         dirs.master = c->master.dir;
@@ -573,19 +574,9 @@ static void warn_of_root(const struct usable_dirs *dirs)
         warn_of_root_in(dirs->master);
 }
 
-/* Another cluster's journal directory is not served, and its record must not keep a restored cluster from generating a key. */
-static struct usable_dirs list_served_dirs(const struct process *p)
-{
-    struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
-
-    if (dirs.volume_count > 0 && found_dirs_is_foreign_journal(p->dirs, dirs.volumes[dirs.volume_count - 1]))
-        dirs.volume_count--;
-    return dirs;
-}
-
 static enum protection_lack worst_lack(const struct process *p)
 {
-    const struct usable_dirs dirs = list_served_dirs(p);
+    const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
     enum protection_lack worst = dirs.master != NULL ? protection_record_lack(p->config, dirs.master, CMD_MASTER) : LACKS_NOTHING;
 
     for (uint32_t i = 0; i < dirs.volume_count; i++)
@@ -603,7 +594,7 @@ static const char *lone_gateway_dir(const struct process *p)
 
 static bool admit_security(const struct process *p)
 {
-    const struct usable_dirs dirs = list_served_dirs(p);
+    const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
 
     if (p->config->common.accepts_weaker_security)
         log_warning("-acceptWeakerSecurity is set: remove it, so that a lost security file cannot open the directories");

@@ -6,10 +6,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/cluster/uuid.h"
 #include "net/marker_files.h"
 #include "net/sys/log.h"
-#include "volume/engine/store_directories.h"
 
 const enum command_id found_dirs_parts[VOLUME_STATE_DIRS] = {CMD_MASTER, CMD_NBD, CMD_S3, CMD_FS};
 
@@ -130,23 +128,6 @@ bool found_dirs_awaits(const struct found_dirs *f, enum command_id part)
     const struct wanted_dir *w = found_dirs_of(f, part);
 
     return w != NULL && wanted_dir_is_missing(w);
-}
-
-bool found_dirs_is_foreign_journal(const struct found_dirs *f, const char *path)
-{
-    struct cluster_mark own, other;
-    bool is_foreign = false;
-
-    if (strcmp(path, f->config.volume.journal_dir) != 0 || !store_dir_read_cluster(path, &own))
-        return false;
-    for (const struct wanted_dir *w = f->discovery->dirs; w < f->discovery->dirs + f->discovery->count; w++) {
-        if (w->role != ROLE_OF_DATA || !wanted_dir_can_be_read(w) || !store_dir_read_cluster(w->path, &other))
-            continue;
-        is_foreign = !uuid_is_same_cluster(own.id, other.id);
-        if (!is_foreign)
-            break;
-    }
-    return is_foreign;
 }
 
 void found_dirs_take(struct found_dirs *f, const struct found_dirs *later, enum command_id part)

@@ -34,9 +34,6 @@ const struct wanted_dir *found_dirs_obstacle(const struct found_dirs *f);
 bool found_dirs_can_run(const struct found_dirs *f, enum command_id part);
 /* Whether the process is to run that part, but its directory is missing. */
 bool found_dirs_awaits(const struct found_dirs *f, enum command_id part);
-/* Whether `path` is the journal directory, and the marked data directories belong to another cluster, as after a restore.
- * The store then starts without it.  Its disk must not hang. */
-bool found_dirs_is_foreign_journal(const struct found_dirs *f, const char *path);
 /* Gives an awaited part the directory that a later search has found. */
 void found_dirs_take(struct found_dirs *f, const struct found_dirs *later, enum command_id part);
 

@@ -125,7 +125,8 @@ def restored(c, target):
         clients.write(1)
     with SsdSite(o.dfs, 1, with_option=target != 'without an SSD') if target != 'with new SSDs' else SsdSite(o.dfs) as new:
         if target == 'beside its old SSD':
-            shutil.copytree(site[0].journal_dir, new[0].journal_dir)
+            new[0].ssd, new[0].journal_dir = site[0].ssd, site[0].journal_dir
+            new.configure(new[0], True)
         status, text = new.restore(backup)
         c.ok('the restore succeeds', status == 0, text)
         c.equal('its test command starts the gateways', advice_in(text)[-1][-2:], ['-s3', '-fs'])
@@ -138,6 +139,7 @@ def restored(c, target):
                 new.wait_on_ssd()
             if target == 'beside its old SSD':
                 check_status(c, new, 'must be emptied')
+                c.ok("the status does not ask for the original's array", site[0].data not in new.status_text(), new.status_text())
 
 
 # ---- deferred writes ----

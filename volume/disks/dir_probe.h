@@ -3,6 +3,7 @@
 #define DFS_VOLUME_DISKS_DIR_PROBE_H
 
 #include "volume/disks/dir_record.h"
+#include "volume/engine/cluster_mark.h"
 
 #define DIR_PROBE_TIMEOUT_S 30u
 
@@ -17,6 +18,8 @@ struct dir_probe {
     struct dir_record now; /* its paths and its uuid */
     char *list;            /* the contents of dfs.directories, or NULL */
     size_t list_bytes;
+
+    struct cluster_mark cluster; /* its id is "" if the directory has no readable mark */
 };
 
 /* Returns NULL if there is no memory.  `marker` is the name of a file, or NULL for a data directory.  With `is_guarded` it blocks

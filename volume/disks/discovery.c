@@ -88,7 +88,8 @@ static void find_records(struct discovery *d)
     }
 }
 
-/* A list that lacks the path of its own directory was copied from another server, whose state must not be used. */
+/* A list that lacks the path of its own directory was copied from another server, whose state must not be used.  Neither must that
+ * of another cluster. */
 bool discovery_last_list(const struct discovery *d, struct dir_list *out)
 {
     struct dir_record own;
@@ -96,7 +97,8 @@ bool discovery_last_list(const struct discovery *d, struct dir_list *out)
     bool has_list = false;
 
     FOREACH_DIR (w, d) {
-        if (!wanted_dir_holds_volumes(w) || !list_of(w->probe, &list) || !find_in_list(list, w->probe->now.listed, &own))
+        if (!wanted_dir_holds_volumes(w) || w->is_foreign || !list_of(w->probe, &list) ||
+            !find_in_list(list, w->probe->now.listed, &own))
             continue;
         if (!has_list || list.version > out->version)
             *out = list;
@@ -545,6 +547,21 @@ static void update_record(const struct discovery *d, struct wanted_dir *w)
         w->why_missing[0] = '\0';
 }
 
+/* After a restore into the data directories, the SSD may still have volumes of the original cluster. */
+static bool is_foreign(const struct discovery *d, const struct wanted_dir *journal)
+{
+    bool has_mark = false;
+
+    FOREACH_DIR (w, d) {
+        if (w->role != ROLE_OF_DATA || !wanted_dir_can_be_read(w) || w->found->cluster.id[0] == '\0')
+            continue;
+        if (uuid_is_same_cluster(journal->found->cluster.id, w->found->cluster.id))
+            return false;
+        has_mark = true;
+    }
+    return has_mark && journal->found->cluster.id[0] != '\0';
+}
+
 int discovery_run(struct discovery *d, const char *hanging)
 {
     d->is_guarded = d->count > 1 && wanted_dir_holds_volumes(&d->dirs[1]);
@@ -563,6 +580,8 @@ int discovery_run(struct discovery *d, const char *hanging)
     FOREACH_DIR (w, d)
         if (!holds_state(w))
             check_presence(d, w);
+    FOREACH_DIR (w, d)
+        w->is_foreign = w->role == ROLE_OF_JOURNAL && is_foreign(d, w);
     FOREACH_DIR (w, d)
         if (holds_state(w) && find_state_dir(d, w) != 0)
             return DFS_ENOMEM;
