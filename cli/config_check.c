@@ -17,10 +17,8 @@
 #include "conf/ini.h"
 #include "conf/option_sources.h"
 #include "conf/security.h"
-#include "net/cluster/uuid.h"
 #include "net/text/json_print.h"
 #include "net/text/printable.h"
-#include "volume/engine/store_directories.h"
 
 #define ROW "%-34s %-22s %-8s %s\n"
 
@@ -134,23 +132,14 @@ static bool is_same_directory(const struct wanted_dir *a, const struct wanted_di
            x.st_dev == y.st_dev && x.st_ino == y.st_ino;
 }
 
-/* No master accepts a server with directories of two clusters. */
 static int check_clusters(const struct config *c, const struct wanted_dir *dirs, uint32_t count)
 {
-    const char *where = config_origin(c, "dir", IN(VOLUME))->where, *first = NULL;
-    struct cluster_mark ours, mark;
-
     for (const struct wanted_dir *w = dirs; w < dirs + count; w++) {
-        if (!wanted_dir_can_be_read(w) || !store_dir_read_cluster(w->path, &mark))
-            continue;
-        if (first == NULL) {
-            first = w->path;
-            ours = mark;
-        } else if (!uuid_is_same_cluster(mark.id, ours.id)) {
-            if (w->role != ROLE_OF_JOURNAL)
-                return config_error(NULL, where, "'%s' and '%s' belong to different clusters", first, w->path);
+        if (w->foreign_to != NULL && w->role == ROLE_OF_DATA)
+            return config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where, "'%s' and '%s' belong to different clusters",
+                                w->foreign_to->path, w->path);
+        if (w->foreign_to != NULL)
             note_unusable_journal_dir(c, "it belongs to another cluster");
-        }
     }
     return 0;
 }
@@ -183,7 +172,7 @@ static void find_lost_protection(const struct found_dirs *found, char why[PROTEC
     for (const struct wanted_dir *w = found->discovery->dirs; w < found->discovery->dirs + found->discovery->count; w++) {
         enum command_id part = w == found_dirs_of(found, CMD_MASTER) ? CMD_MASTER : CMD_VOLUME;
 
-        if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !wanted_dir_can_be_read(w) || w->is_foreign)
+        if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !wanted_dir_can_be_read(w) || w->foreign_to != NULL)
             continue;
         if (protection_record_lack(&found->config, w->path, part) != LACKS_NOTHING &&
             protection_record_objects(&found->config, w->path, part, machine_finds_key_file(found), why))

@@ -543,7 +543,7 @@ static struct usable_dirs list_usable_dirs(const struct found_dirs *found, bool 
     if (with_volume && journal_dir_hangs(c->volume.journal_dir))
         listed_count--;
     for (uint32_t i = 0; i < listed_count; i++)
-        if (!wanted_dir_is_missing(&found->discovery->dirs[i]) && !found->discovery->dirs[i].is_foreign)
+        if (!wanted_dir_is_missing(&found->discovery->dirs[i]) && found->discovery->dirs[i].foreign_to == NULL)
             dirs.volumes[dirs.volume_count++] = c->volume.dirs[i];
     if (found_dirs_can_run(found, CMD_MASTER))
         dirs.master = c->master.dir;

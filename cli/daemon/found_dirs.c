@@ -200,6 +200,11 @@ bool found_dirs_log(const struct found_dirs *f)
         return false;
     }
     for (const struct wanted_dir *w = d->dirs; w < d->dirs + d->count; w++) {
+        if (w->foreign_to != NULL && w->role == ROLE_OF_DATA) { /* no master would accept the server */
+            log_error("cannot start: '%s' and '%s' belong to different clusters. Remove one of them from -dir", w->foreign_to->path,
+                      w->path);
+            return false;
+        }
         if (wanted_dir_is_missing(w))
             log_error("starting without the %s '%s': %s", found_dirs_role_name(w), w->path, w->why_missing);
         else if (strcmp(w->path, w->listed) != 0)

@@ -121,7 +121,7 @@ static bool is_spare_foreign(struct agent *a)
     static struct log_gate rate;
     const struct keyring *keys = &a->spare.shared.keys;
     uint64_t skipped;
-    bool is_foreign = dfs_key_read(options.spare_path, &a->spare) == 0 && keys->count != 0 &&
+    bool is_foreign = !options.has_new_key && dfs_key_read(options.spare_path, &a->spare) == 0 && keys->count != 0 &&
                       sodium_memcmp(a->spare.public_key, a->own.public_key, MACHINE_KEY_BYTES) != 0 &&
                       (keyring_count() == 0 || keyring_count_shared(keys) == 0);
 

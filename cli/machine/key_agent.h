@@ -15,6 +15,7 @@ struct key_agent_options {
     char spare_path[PATH_MAX];      /* of a second copy of the file, on another disk; or "" */
     bool is_daemon;                 /* it confirms only what it has flushed, and asks to be listed if it has no file */
     bool writes_file;
+    bool has_new_key;       /* a recovery has replaced a lost key, so the spare copy has nothing in common with the file */
     bool copies_local_file; /* while it has no key, it takes that of another local daemon */
 };
 

@@ -491,7 +491,7 @@ static int key_master(struct found_dirs *dirs, enum protection_lack lack, bool h
     if (peers.count > 1 && take_local_key(c, &peers, k))
         return store_first(c->master.dir, k) ? 0 : DFS_EIO;
     if (lack == LACKS_ONLY_KEY) {
-        c->master.has_new_key = c->master.recover;
+        agent.has_new_key = c->master.has_new_key = c->master.recover;
         return c->master.recover ? found_alone(c, k) : 0;
     }
     if (!c->common.generates_key || c->master.recover || seed_dir_is_used(c->master.dir, cluster_id))

@@ -200,9 +200,39 @@ def a_second_directory_has_another_key(c):
             node.end()
 
 
+def a_recovery_replaces_both_keys(c):
+    with Cluster(o.dfs, 1, 'server') as s:
+        node, first, second = s[0], s[0].data, temp_dir()
+        node.data, node.mdir = f'{first},{second}', None
+        s.up().wait('the copy of dfs.key', lambda: read_dfs_key(f'{second}/dfs.key'))
+        node.end()
+        old = read_dfs_key(f'{second}/dfs.key')
+        pathlib.Path(first, 'dfs.key').write_bytes(b'damaged')
+        node.options.append('-master.recover')
+        node.start()
+        c.ok('the copy has the new key', eventually(lambda: read_dfs_key(f'{second}/dfs.key').keys != old.keys), node.last_log_text())
+
+
+def a_directory_is_of_another_cluster(c):
+    def contents(directories):
+        return {x: x.read_bytes() for path in directories for x in pathlib.Path(path).glob('dfs.*') if x.is_file()}
+    with ReplicaCluster(o.dfs, servers=1) as other:
+        foreign = server_with_two_directories(other)[1]
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node, dirs = server_with_two_directories(s)
+        node.use_disks(dict.fromkeys([dirs[0], foreign[0]], 'hdd'))
+        before = contents(node.disks)
+        node.start()
+        c.ok('the server does not start', eventually(lambda: node.p.poll() == 1), node.last_log_text())
+        c.ok('it names both', f"'{dirs[0]}' and '{foreign[0]}' belong to different clusters" in node.last_log_text())
+        c.ok('their keys and records are unchanged', before and contents(node.disks) == before)
+        node.abort()
+
+
 checks = Checks()
 run_cases(checks, [a_directory_is_removed, a_directory_is_forgotten, a_forgotten_directory_returns, a_record_is_damaged,
                    (the_master_directory_is_forgotten, 'alone'), (the_master_directory_is_forgotten, 'in the journal directory'),
                    the_directory_with_the_masters_state_is_forgotten,
-                   the_index_disk_is_missing, every_master_lacks_its_disk, a_second_directory_has_another_key])
+                   the_index_disk_is_missing, every_master_lacks_its_disk, a_second_directory_has_another_key,
+                   a_recovery_replaces_both_keys, a_directory_is_of_another_cluster])
 checks.done()

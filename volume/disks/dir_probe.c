@@ -65,7 +65,7 @@ static void read_files(struct dir_probe *p, const char *dir)
     if (p->has_lock_file && disk_open(path, O_RDONLY, &fd) == DFS_EIO)
         p->error = EIO;
     disk_close(&fd);
-    if (!p->is_used || !store_dir_read_cluster(dir, &p->cluster))
+    if (p->error != 0 || !store_dir_read_cluster(dir, &p->cluster))
         p->cluster = (struct cluster_mark){0};
     if (!p->has_id_file || store_dir_read_uuid(dir, p->now.uuid) != 0)
         return;

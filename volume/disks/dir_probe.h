@@ -3,7 +3,6 @@
 #define DFS_VOLUME_DISKS_DIR_PROBE_H
 
 #include "volume/disks/dir_record.h"
-#include "volume/engine/cluster_mark.h"
 
 #define DIR_PROBE_TIMEOUT_S 30u
 

@@ -97,7 +97,7 @@ bool discovery_last_list(const struct discovery *d, struct dir_list *out)
     bool has_list = false;
 
     FOREACH_DIR (w, d) {
-        if (!wanted_dir_holds_volumes(w) || w->is_foreign || !list_of(w->probe, &list) ||
+        if (!wanted_dir_holds_volumes(w) || w->foreign_to != NULL || !list_of(w->probe, &list) ||
             !find_in_list(list, w->probe->now.listed, &own))
             continue;
         if (!has_list || list.version > out->version)
@@ -505,6 +505,17 @@ static bool may_lack_index(struct discovery *d)
 
 /* ---- all of them ---- */
 
+/* Returns the first marked directory before w, if w is marked for another cluster. */
+static const struct wanted_dir *find_other_cluster(const struct discovery *d, const struct wanted_dir *w)
+{
+    const char *own = w->probe->cluster.id;
+
+    for (const struct wanted_dir *earlier = d->dirs; own[0] != '\0' && earlier < w; earlier++)
+        if (earlier->probe->cluster.id[0] != '\0')
+            return uuid_is_same_cluster(own, earlier->probe->cluster.id) ? NULL : earlier;
+    return NULL;
+}
+
 /* A directory in a data directory may have a disk of its own.  It is then not looked for in the other data directories. */
 static int probe_dir(struct discovery *d, struct wanted_dir *w, const char *hanging)
 {
@@ -520,6 +531,8 @@ static int probe_dir(struct discovery *d, struct wanted_dir *w, const char *hang
     }
     if (w->probe == NULL || recall_master_dir(d, w) != 0)
         return DFS_ENOMEM;
+    if (wanted_dir_holds_volumes(w))
+        w->foreign_to = find_other_cluster(d, w);
     if (w->is_forgotten)
         around = data_dir_around(d, w);
     w->is_in_data_dir = around != NULL && strcmp(around->probe->now.mount_point, w->probe->now.mount_point) == 0;
@@ -547,21 +560,6 @@ static void update_record(const struct discovery *d, struct wanted_dir *w)
         w->why_missing[0] = '\0';
 }
 
-/* After a restore into the data directories, the SSD may still have volumes of the original cluster. */
-static bool is_foreign(const struct discovery *d, const struct wanted_dir *journal)
-{
-    bool has_mark = false;
-
-    FOREACH_DIR (w, d) {
-        if (w->role != ROLE_OF_DATA || !wanted_dir_can_be_read(w) || w->found->cluster.id[0] == '\0')
-            continue;
-        if (uuid_is_same_cluster(journal->found->cluster.id, w->found->cluster.id))
-            return false;
-        has_mark = true;
-    }
-    return has_mark && journal->found->cluster.id[0] != '\0';
-}
-
 int discovery_run(struct discovery *d, const char *hanging)
 {
     d->is_guarded = d->count > 1 && wanted_dir_holds_volumes(&d->dirs[1]);
@@ -580,8 +578,6 @@ int discovery_run(struct discovery *d, const char *hanging)
     FOREACH_DIR (w, d)
         if (!holds_state(w))
             check_presence(d, w);
-    FOREACH_DIR (w, d)
-        w->is_foreign = w->role == ROLE_OF_JOURNAL && is_foreign(d, w);
     FOREACH_DIR (w, d)
         if (holds_state(w) && find_state_dir(d, w) != 0)
             return DFS_ENOMEM;

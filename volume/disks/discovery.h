@@ -28,9 +28,10 @@ struct wanted_dir {
     bool is_in_data_dir;           /* it holds state, and moves with a data directory */
     bool is_forgotten;             /* `listed` has become the -master.dir of the previous start, which the options now lack */
     bool is_emptied;               /* it held volumes at the previous start, and begins as a new directory */
-    bool is_foreign;               /* the journal directory of another cluster than the marked data directories; it is not served */
     bool has_record;
     struct dir_record record; /* the one to be stored, except for the uuid of a new directory */
+
+    const struct wanted_dir *foreign_to; /* the first marked data directory, if that is of another cluster; else NULL */
 
     /* private */
     struct dir_record options; /* only its type and limits */
