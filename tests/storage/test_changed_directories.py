@@ -229,10 +229,25 @@ def a_directory_is_of_another_cluster(c):
         node.abort()
 
 
+def a_foreign_journal_directory_moves(c):
+    with Bays(3) as bays, Cluster(o.dfs, 1, 'server') as s:
+        node, dirs = s[0], bays.dirs()
+        for path in dirs:
+            os.mkdir(path)
+        node.data = ','.join(dirs[:2])
+        node.options.append(f'-volume.journalDir={dirs[2]}')
+        fid = s.up().put(b'x', '000')
+        node.end()
+        pathlib.Path(dirs[2], 'dfs.cluster').write_text('12345678-1234-4234-8234-123456789abc 1 1\n')
+        bays.exchange(1, 2)
+        node.start()
+        c.ok('the server follows the disks, and serves', eventually(lambda: node.read(fid) == b'x'), node.last_log_text())
+
+
 checks = Checks()
 run_cases(checks, [a_directory_is_removed, a_directory_is_forgotten, a_forgotten_directory_returns, a_record_is_damaged,
                    (the_master_directory_is_forgotten, 'alone'), (the_master_directory_is_forgotten, 'in the journal directory'),
                    the_directory_with_the_masters_state_is_forgotten,
                    the_index_disk_is_missing, every_master_lacks_its_disk, a_second_directory_has_another_key,
-                   a_recovery_replaces_both_keys, a_directory_is_of_another_cluster])
+                   a_recovery_replaces_both_keys, a_directory_is_of_another_cluster, a_foreign_journal_directory_moves])
 checks.done()

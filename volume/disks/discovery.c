@@ -505,14 +505,20 @@ static bool may_lack_index(struct discovery *d)
 
 /* ---- all of them ---- */
 
+/* The id in its mark, or "".  Until the directories are matched, it is that at the listed path. */
+static const char *cluster_of(const struct wanted_dir *w)
+{
+    const struct dir_probe *p = w->found != NULL ? w->found : w->probe;
+
+    return wanted_dir_holds_volumes(w) && !wanted_dir_is_missing(w) ? p->cluster.id : "";
+}
+
 /* Returns the first marked directory before w, if w is marked for another cluster. */
 static const struct wanted_dir *find_other_cluster(const struct discovery *d, const struct wanted_dir *w)
 {
-    const char *own = w->probe->cluster.id;
-
-    for (const struct wanted_dir *earlier = d->dirs; own[0] != '\0' && earlier < w; earlier++)
-        if (earlier->probe->cluster.id[0] != '\0')
-            return uuid_is_same_cluster(own, earlier->probe->cluster.id) ? NULL : earlier;
+    for (const struct wanted_dir *earlier = d->dirs; cluster_of(w)[0] != '\0' && earlier < w; earlier++)
+        if (cluster_of(earlier)[0] != '\0')
+            return uuid_is_same_cluster(cluster_of(w), cluster_of(earlier)) ? NULL : earlier;
     return NULL;
 }
 
@@ -531,8 +537,7 @@ static int probe_dir(struct discovery *d, struct wanted_dir *w, const char *hang
     }
     if (w->probe == NULL || recall_master_dir(d, w) != 0)
         return DFS_ENOMEM;
-    if (wanted_dir_holds_volumes(w))
-        w->foreign_to = find_other_cluster(d, w);
+    w->foreign_to = find_other_cluster(d, w); /* for recall_master_dir() */
     if (w->is_forgotten)
         around = data_dir_around(d, w);
     w->is_in_data_dir = around != NULL && strcmp(around->probe->now.mount_point, w->probe->now.mount_point) == 0;
@@ -578,6 +583,8 @@ int discovery_run(struct discovery *d, const char *hanging)
     FOREACH_DIR (w, d)
         if (!holds_state(w))
             check_presence(d, w);
+    FOREACH_DIR (w, d)
+        w->foreign_to = find_other_cluster(d, w); /* the disks may have changed places */
     FOREACH_DIR (w, d)
         if (holds_state(w) && find_state_dir(d, w) != 0)
             return DFS_ENOMEM;
