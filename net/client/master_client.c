@@ -30,7 +30,7 @@
 #define HTTP_PORT     80
 #define HTTPS_PORT    443
 #define FORGET_MIN_MS 1000u
-#define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
+#define REFRESH_MS    10000u /* between the lookups in the background of a volume in use */
 #define TURN_MS            1000u /* a lone reader stays so long at one of equal replicas, so a slow one costs only its share */
 #define LIST_RETRY_MS      200u  /* a new list is tried again while some of its names do not resolve */
 #define NAME_RETRY_MS      5000u /* and a name server is asked again for such a name */
@@ -746,6 +746,12 @@ void master_client_prefer_host(struct master_client *m, const char *host)
     m->preferred_host = host;
 }
 
+/* A server that was silent at or after the last lookup may have left the replica set, and a read there would cost a timeout. */
+static bool was_silent_since_lookup(const struct places *p, const struct addr *server)
+{
+    return peer_health_is_avoided(&p->client->health, peer_key_of_server(server), p->known_ms);
+}
+
 static uint32_t order_places(struct places *p, const struct addr *out[MASTER_PLACES_MAX])
 {
     uint64_t now_ms = loop_now_ms(p->client->o.loop);
@@ -760,7 +766,7 @@ static uint32_t order_places(struct places *p, const struct addr *out[MASTER_PLA
     for (uint32_t i = 0; i < p->count; i++) {
         const struct addr *server = out[i];
 
-        if (master_client_is_silent(p->client, server)) {
+        if (was_silent_since_lookup(p, server)) {
             out[i] = out[silent];
             out[silent++] = server;
         }
@@ -778,12 +784,15 @@ static uint32_t order_places(struct places *p, const struct addr *out[MASTER_PLA
 
 static int places_ask(struct places *p);
 
-/* Nobody waits for this lookup, and what is known stays in use if it fails. */
-static void refresh_if_far(struct places *p)
+/* Asks again if all replicas are far, because a near one may have returned, or if the silence of one has run out.  Nobody waits
+ * for this lookup, and what is known stays in use if it fails. */
+static void refresh_if_due(struct places *p)
 {
-    bool are_all_far = (uint32_t)__builtin_popcount(p->far) == p->count;
+    bool is_due = (uint32_t)__builtin_popcount(p->far) == p->count;
 
-    if (!are_all_far || p->asking || p->finishing != NULL || loop_now_ms(p->client->o.loop) < p->asked_ms + REFRESH_FAR_MS)
+    for (uint32_t i = 0; i < p->count; i++)
+        is_due |= was_silent_since_lookup(p, p->addrs[i]) && !master_client_is_silent(p->client, p->addrs[i]);
+    if (!is_due || p->asking || p->finishing != NULL || loop_now_ms(p->client->o.loop) < p->asked_ms + REFRESH_MS)
         return;
     p->question.no_wait = true;
     (void)places_ask(p);
@@ -795,7 +804,7 @@ uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const
 
     if (!places_fresh(m, p))
         return 0;
-    refresh_if_far(p);
+    refresh_if_due(p);
     return order_places(p, out);
 }
 

@@ -3,6 +3,7 @@
 
 #include "needle/err.h"
 #include "net/client/master_client.h"
+#include "net/client/peer_health.h"
 #include "net/clock/cluster_clock.h"
 #include "net/sys/rand.h"
 #include "tests/unit/net/canned_server.h"
@@ -310,16 +311,47 @@ static const struct addr *first_choice(void)
     return places[1];
 }
 
+static void look_up_volume(void)
+{
+    struct master_lookup l = {.volume_id = 7, .done = on_looked_up};
+    waiting = 1;
+    assert_int_equal(master_lookup_start(client, &l), 0);
+    loop_run(loop);
+}
+
+static void test_a_silent_server_needs_a_new_lookup(void **)
+{
+    struct canned_server m;
+    struct loop_timer timer;
+    canned_start(&m, (struct canned_response[]){{200, "", PLACES}, {200, "", PLACES}}, 2);
+    client_start(master_text(m.port, 0), false);
+    look_up_volume();
+    loop_timer_init(&timer, loop, stop_loop, loop);
+    const struct addr *first = first_choice();
+    peer_health_note_failure(master_client_health(client), peer_key_of_server(first),
+                             (struct backoff){.first_ms = 5, .limit_ms = 5}, loop_now_ms(loop));
+    loop_timer_set(&timer, 20);
+    loop_run(loop);
+    assert_false(master_client_is_silent(client, first));
+    assert_ptr_not_equal(first_choice(), first);
+    look_up_volume();
+    for (uint32_t i = 0; first_choice() != first; i++) {
+        assert_true(i < 100);
+        loop_timer_set(&timer, 20);
+        loop_run(loop);
+    }
+    canned_stop(&m);
+    loop_timer_release(&timer);
+    client_end();
+}
+
 static void test_a_lone_reader_takes_replicas_in_turns(void **)
 {
     struct canned_server m;
     struct loop_timer timer;
-    struct master_lookup l = {.volume_id = 7, .done = on_looked_up};
     canned_start(&m, (struct canned_response[]){{200, "", PLACES}}, 1);
     client_start(master_text(m.port, 0), false);
-    waiting = 1;
-    assert_int_equal(master_lookup_start(client, &l), 0);
-    loop_run(loop);
+    look_up_volume();
     loop_timer_init(&timer, loop, stop_loop, loop);
     uint64_t began_ms = loop_now_ms(loop);
     const struct addr *first = first_choice();
@@ -426,6 +458,7 @@ int main(void)
         cmocka_unit_test(test_polling_ignores_retry_after), cmocka_unit_test(test_probe_ends_silence),
         cmocka_unit_test(test_failed_writes_are_avoided), cmocka_unit_test(test_a_master_that_rejects_the_key_is_left),
         cmocka_unit_test(test_a_key_that_no_master_accepts_fails_at_once),
+        cmocka_unit_test(test_a_silent_server_needs_a_new_lookup),
         cmocka_unit_test(test_a_lone_reader_takes_replicas_in_turns),
         cmocka_unit_test(test_a_date_does_not_advance_expiry),
     };
