@@ -92,6 +92,7 @@ static int open_admin(struct admin *a, struct config *c, const struct service *s
     int status;
 
     c->tool.server = masters;
+    c->tool.status_timeout_ms = ADMIN_PATIENCE_MS; /* shorter attempts would all fail at a master that is slow throughout */
     if (setenv(KEY_PATH_VARIABLE, s->key_path, true) != 0 || security_start(c, CMD_TOKEN) != 0 ||
         machine_start_command(c, CMD_TOKEN, NULL) != 0)
         return 2;

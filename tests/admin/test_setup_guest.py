@@ -30,7 +30,9 @@ with guest_network(c) as network, SystemdHost(o.dfs, network, 'first') as first:
     token = token_of(first.must(init))
     for node, join in zip(others, joins, strict=True):
         install_by_hand(node, o.dfs)
-        node.type(join.replace('TOKEN', token))
+        status, text = node.attempt(join.replace('TOKEN', token))
+        if status != 0:
+            raise RuntimeError(f'{text}\n{first.run("top -bn1 | head -20; journalctl -n 60")[1]}')
     device = first.must('cd /srv\n' + commands('docs/deployment.md', 'Create a bucket, a file system and a disk')).split()[-1]
     first.must(f'echo file >/mnt/a; echo disk | dd of={device} conv=fsync; dfs umount /mnt; dfs nbd detach vm1; sync')
     wait_for_three_replicas()
