@@ -63,22 +63,26 @@ static int check_no_data(const struct service *s, const struct config *options)
         dir, s->config.master.dir, s->config.common.dir);
 }
 
-/* A master that is busy with the new node may miss a survey. */
+/* A master that is busy with the new node may respond late, so a survey gets all the time that is left. */
 static int await_master(const char *tool, const struct tool_options *o, struct survey **out)
 {
     uint64_t until_ms = clock_mono_ms() + ADMIN_PATIENCE_MS;
+    struct tool_options patient = *o;
     struct survey *s;
     int status;
 
-    while ((status = survey_masters(tool, o, &s)) == 0 && survey_best(s) == NULL) {
+    patient.status_timeout_ms = ADMIN_PATIENCE_MS;
+    while ((status = survey_masters(tool, &patient, &s)) == 0 && survey_best(s) == NULL) {
         const struct surveyed *m = survey_first_failure(s);
+        uint64_t now_ms = clock_mono_ms();
 
-        if (m->is_denied || clock_mono_ms() >= until_ms)
+        if (m->is_denied || now_ms >= until_ms)
             status = tool_complain(tool, "the node runs, but the master %s %s: %s. Correct that, and run this command again",
                                    m->name, m->is_denied ? "rejects it" : "does not respond", m->error);
         survey_free(s);
         if (status != 0)
             return status;
+        patient.status_timeout_ms = (uint32_t)max_u64(until_ms - now_ms, o->status_timeout_ms);
         clock_sleep_ms(SURVEY_PAUSE_MS);
     }
     if (status == 0)
@@ -92,7 +96,6 @@ static int open_admin(struct admin *a, struct config *c, const struct service *s
     int status;
 
     c->tool.server = masters;
-    c->tool.status_timeout_ms = ADMIN_PATIENCE_MS; /* shorter attempts would all fail at a master that is slow throughout */
     if (setenv(KEY_PATH_VARIABLE, s->key_path, true) != 0 || security_start(c, CMD_TOKEN) != 0 ||
         machine_start_command(c, CMD_TOKEN, NULL) != 0)
         return 2;
