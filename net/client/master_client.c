@@ -746,16 +746,29 @@ void master_client_prefer_host(struct master_client *m, const char *host)
     m->preferred_host = host;
 }
 
-/* A server that was silent at or after the last lookup may have left the replica set, and a read there would cost a timeout. */
-static bool was_silent_since_lookup(const struct places *p, const struct addr *server)
+static bool was_silent_since(const struct places *p, const struct addr *server, uint64_t since_ms)
 {
-    return peer_health_is_avoided(&p->client->health, peer_key_of_server(server), p->known_ms);
+    return peer_health_is_avoided(&p->client->health, peer_key_of_server(server), since_ms);
+}
+
+/* Moves the servers that have been silent since that time to the front, behind the first `ahead`.  Returns where they end. */
+static uint32_t put_silent_first(const struct places *p, const struct addr **servers, uint32_t ahead, uint64_t since_ms)
+{
+    for (uint32_t i = ahead; i < p->count; i++) {
+        const struct addr *server = servers[i];
+
+        if (was_silent_since(p, server, since_ms)) {
+            servers[i] = servers[ahead];
+            servers[ahead++] = server;
+        }
+    }
+    return ahead;
 }
 
 static uint32_t order_places(struct places *p, const struct addr *out[MASTER_PLACES_MAX])
 {
     uint64_t now_ms = loop_now_ms(p->client->o.loop);
-    uint32_t silent = 0;
+    uint32_t silent;
 
     if (now_ms >= p->turn_ends_ms) {
         p->turn = p->turn_ends_ms == 0 ? rand_below(UINT16_MAX) : p->turn + 1;
@@ -763,14 +776,8 @@ static uint32_t order_places(struct places *p, const struct addr *out[MASTER_PLA
     }
     for (uint32_t i = 0; i < p->count; i++)
         out[i] = p->addrs[(p->turn + i) % p->count];
-    for (uint32_t i = 0; i < p->count; i++) {
-        const struct addr *server = out[i];
-
-        if (was_silent_since_lookup(p, server)) {
-            out[i] = out[silent];
-            out[silent++] = server;
-        }
-    }
+    silent = put_silent_first(p, out, 0, now_ms);
+    silent = put_silent_first(p, out, silent, p->known_ms); /* these may have left the replica set meanwhile */
     put_own_machine_last(p, out + silent, p->count - silent);
     peer_health_sort_by_work(&p->client->health, out + silent, p->count - silent);
     put_preferred_host_last(p->client, out + silent, p->count - silent);
@@ -791,7 +798,7 @@ static void refresh_if_due(struct places *p)
     bool is_due = (uint32_t)__builtin_popcount(p->far) == p->count;
 
     for (uint32_t i = 0; i < p->count; i++)
-        is_due |= was_silent_since_lookup(p, p->addrs[i]) && !master_client_is_silent(p->client, p->addrs[i]);
+        is_due |= was_silent_since(p, p->addrs[i], p->known_ms) && !master_client_is_silent(p->client, p->addrs[i]);
     if (!is_due || p->asking || p->finishing != NULL || loop_now_ms(p->client->o.loop) < p->asked_ms + REFRESH_MS)
         return;
     p->question.no_wait = true;

@@ -167,8 +167,8 @@ struct master_lookup {
  * says so.  Otherwise NULL.  Any thread. */
 const char *master_wrong_port_text(int status, struct bytes body);
 
-/* The places of the volume, which callers take from the end.  Servers that have been silent since the lookup are in front, and the
- * others are sorted by site (peer_health.h), then by their outstanding work.  Equals take turns of a second.
+/* The places of the volume, which callers take from the end.  Silent servers are in front, then those that have been silent since
+ * the lookup.  The others are sorted by site (peer_health.h), then by their outstanding work.  Equals take turns of a second.
  * Returns how many; 0 when they are not known, and must be looked up. */
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX]);
 /* Whether the last lookup of the volume has placed the server in another site than that of this process. */

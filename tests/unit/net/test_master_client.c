@@ -333,7 +333,11 @@ static void test_a_silent_server_needs_a_new_lookup(void **)
     loop_timer_set(&timer, 20);
     loop_run(loop);
     assert_false(master_client_is_silent(client, first));
-    assert_ptr_not_equal(first_choice(), first);
+    const struct addr *other = first_choice();
+    assert_ptr_not_equal(other, first);
+    master_client_mark_silent(client, other);
+    assert_ptr_equal(first_choice(), first);
+    peer_health_note_success(master_client_health(client), peer_key_of_server(other));
     look_up_volume();
     for (uint32_t i = 0; first_choice() != first; i++) {
         assert_true(i < 100);
