@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Draws users, groups, service accounts and policies in a real MinIO, imports them, and sends the same requests to both servers.
-It cannot be simulated, because MinIO is another program.  With RECORD=FILE it keeps the recording, such as those in fixtures/minio/ that
+It cannot be simulated, because MinIO is another program.  With KEEP_AS=FILE it keeps the recording, such as those in fixtures/minio/ that
 test_import_accounts.py replays.
 tier: slow"""
 import json
@@ -186,7 +186,7 @@ def operation(name, bucket):
 
 
 def both_decide_alike(c):
-    recording = os.environ.get('RECORD') or os.path.join(temp_dir(), 'recording.zip')
+    recording = os.environ.get('KEEP_AS') or os.path.join(temp_dir(), 'recording.zip')
     with Minio().up() as minio:
         root = OneShotClient(minio.s3, ROOT_KEY)
         names = set_up(minio, root) + [None] * 5
