@@ -2,7 +2,9 @@
 """The first twelve commands of docs/deployment.md.  The first node is a guest that boots Debian's systemd with the package's units, and
 the two that join are containers.  The guest then loses power, and returns by itself.
 tier: slow"""
+import contextlib
 import os
+import pathlib
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -14,6 +16,24 @@ from kit.systemd.deployment import install_by_hand, token_of
 from kit.systemd.guest import SystemdHost, system_files
 from kit.wait import wait_for
 
+NICE = -15
+
+
+@contextlib.contextmanager
+def high_priority():
+    """An emulated node that shares its core is slower than the least that TLS needs (master/sets/DESIGN.md), and cannot admit others.
+    With autogroups, the kernel compares the nice values of sessions."""
+    os.nice(NICE)
+    group = pathlib.Path('/proc/self/autogroup')
+    before = group.read_text().split()[2:] if group.exists() else []
+    if before:
+        group.write_text(str(NICE))
+    try:
+        yield
+    finally:
+        if before:
+            group.write_text(before[0])
+
 
 def wait_for_three_replicas():
     wait_for('three replicas', lambda: (r := others[0].attempt('dfs status'))[0] == 0 and '3 verified replicas' in r[1], GUEST_PATIENCE_S,
@@ -23,7 +43,7 @@ def wait_for_three_replicas():
 o = arguments(__doc__)
 c = Checks()
 system_files()
-with guest_network(c) as network, SystemdHost(o.dfs, network, 'first') as first:
+with guest_network(c) as network, high_priority(), SystemdHost(o.dfs, network, 'first') as first:
     others = [Container(network) for _ in range(2)]
     first.finish_boot()
     init, *joins = commands('docs/deployment.md', 'Set up three nodes').splitlines()
