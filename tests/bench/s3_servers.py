@@ -39,7 +39,7 @@ def ports(*names):
 
 
 def start_dfs(dfs, directory, port, *options):
-    return Process([dfs, 'server', '-dir=data', f'-ip={IP}', f'-ip.bind={IP}', '-volume.max=100', '-s3', f'-s3.port={port}',
+    return Process([dfs, 'server', '-dir=data', f'-ip={IP}', f'-ip.bind={IP}', '-s3', f'-s3.port={port}',
                     *ports('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 's3.port.peer'), *options],
                    directory, 'dfs', ENVIRONMENT)
 

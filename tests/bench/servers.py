@@ -144,10 +144,10 @@ def start_store(setup, kind, extra=()):
     os.makedirs(mdir)
     ports = [f'-master.port={setup.mport}', f'-master.port.grpc={setup.mgrpc}', f'-volume.port={setup.vport}',
              f'-volume.port.grpc={setup.vgrpc}']
-    shared = ['server', '-dir', data, '-master.dir', mdir, '-ip', IP, '-ip.bind', IP, '-volume.max=60',
-              f'-master.volumeSizeLimitMB={VOLUME_LIMIT_MB}', *ports]
+    shared = ['server', '-dir', data, '-master.dir', mdir, '-ip', IP, '-ip.bind', IP, *ports]
+    sizes = ['-volume.max=60', f'-master.volumeSizeLimitMB={VOLUME_LIMIT_MB}']  # dfs keeps its defaults
     if kind.startswith('weed'):
-        process = Process([setup.weed, '-logdir', folder, *shared, '-master.peers=none', '-master.telemetry=false'], folder, kind)
+        process = Process([setup.weed, '-logdir', folder, *shared, *sizes, '-master.peers=none', '-master.telemetry=false'], folder, kind)
     elif kind == 'baseline':
         process = Process([setup.baseline, *shared, *extra], folder, kind)
     else:
