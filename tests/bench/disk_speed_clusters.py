@@ -127,12 +127,11 @@ class Measured(production_systems.System):
 
 
 class OneNode(Measured):
-    """Without configured keys and TLS, as in bench/RESULTS.md."""
+    """With default options, as in bench/RESULTS.md."""
 
     def join(self, machines):
         node, = machines
-        self.serve(node, self.dfs, 'server', f'-ip={node.host}', f'-dir={node.data}', f'-whiteList={self.site.subnet}',
-                   '-volume.diskReads=fast', '-volume.diskFlushes=fast', *self.node_options(node))
+        self.serve(node, self.dfs, 'server', f'-ip={node.host}', f'-dir={node.data}', *self.node_options(node))
         self.share_generated_key(node.data)
 
 

@@ -36,8 +36,7 @@ class OneNode:
 
 
 def server_options(node: OneNode) -> list[str]:
-    return ['server', f'-ip={LOCAL}', f'-ip.bind={LOCAL}', f'-dir={node.data}', f'-master.dir={node.ssd}', '-volume.max=100',
-            '-master.volumeSizeLimitMB=2048']
+    return ['server', f'-ip={LOCAL}', f'-ip.bind={LOCAL}', f'-dir={node.data}', f'-master.dir={node.ssd}']
 
 
 class Dfs(systems.Dfs):
@@ -54,7 +53,7 @@ class Dfs(systems.Dfs):
 class Seaweedfs(systems.Seaweedfs):
     def start(self) -> None:
         self.serve(self.site, weed_binary(), f'-logdir={self.site.ssd}', *server_options(self.site), '-master.peers=none',
-                   '-master.telemetry=false')
+                   '-master.telemetry=false', '-volume.max=100', '-master.volumeSizeLimitMB=2048')
         self.wait('the server', lambda: '"fid"' in self.ask_master('/dir/assign'))
 
 

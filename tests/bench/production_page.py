@@ -21,7 +21,7 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'baseline-journal': ('baseline', 'another build of dfs', 'everything'),
     'baseline': ('baseline, no SSD', 'that build without `-volume.journalDir`', 'everything'),
     'dfs-fast': ('dfs, SSD only', "dfs with all nodes on the machine's own disk", 'everything'),
-    'dfs-plain': ('dfs, no TLS', 'dfs without keys and TLS', 'everything'),
+    'dfs-plain': ('dfs, generated key', 'dfs with the key that it generates, and no certificates', 'everything'),
     'minio': ('MinIO', 'TLS and a 2+1 code, so it writes half as many bytes', 'objects'),
     'seaweedfs-fsync': ('SeaweedFS, fsync and TLS', 'three replicas, TLS, and `fsync=true` in each write', 'blobs'),
     'seaweedfs': ('SeaweedFS', 'three replicas, no encryption', 'nothing; blob writes are timed until a final `sync`'),

@@ -61,7 +61,7 @@ class Row:
 
 
 def against(peer, factor=None, equal_factor=None, plain_factor=None):
-    """dfs meets the peer's default and its variant with the closest guarantees.  The default also meets dfs without TLS."""
+    """dfs meets the peer's default and its variant with the closest guarantees.  The default also meets dfs without certificates."""
     return [Target(DEPLOYED, factor, peer), Target(DEPLOYED, equal_factor, f'{peer}-fsync'), Target('dfs-plain', plain_factor, peer)]
 
 

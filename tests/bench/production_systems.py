@@ -137,11 +137,14 @@ class Dfs(System):
     def node_options(self, _machine):
         return self.options.server_option
 
+    def master_dir(self, machine) -> pathlib.Path:
+        return machine.ssd / 'master'
+
     def start_node(self, machine):
         self.started_at = time.monotonic()
         tls = ['-s3.cert.file=tls/node.crt', '-s3.key.file=tls/node.key'] if self.has_tls else []
         self.serve(machine, self.dfs, 'server', f'-ip={machine.host}', f'-ip.bind={machine.host}', f'-dir={machine.data}',
-                   f'-whiteList={self.site.subnet}', f'-master.dir={machine.ssd}/master', f'-master.peers={self.masters}',
+                   f'-whiteList={self.site.subnet}', f'-master.dir={self.master_dir(machine)}', f'-master.peers={self.masters}',
                    '-master.defaultReplication=002', '-master.minReplicas=majority', '-s3', f'-s3.port={S3_PORT}', '-fs', *tls,
                    *self.node_options(machine))
 
@@ -153,10 +156,10 @@ class Dfs(System):
             self.command(self.dfs, 'key', 'new')
             self.create_certificates()
         for machine in self.site.machines:
-            (machine.ssd / 'master').mkdir()
+            self.master_dir(machine).mkdir(exist_ok=True)
             self.start_node(machine)
         if not self.has_tls:
-            self.share_generated_key(self.site.machines[0].ssd / 'master')
+            self.share_generated_key(self.master_dir(self.site.machines[0]))
         self.wait('the cluster', lambda: self.is_healthy() and self.command(self.dfs, 'node', 'ls').count(':8080') >= NODES)
         if self.uses_arrays:
             self.wait('the verdicts on the arrays', self.knows_arrays)
@@ -192,6 +195,17 @@ class Dfs(System):
 
 class DfsFast(Dfs):
     uses_arrays = False
+
+
+class DfsDefault(Dfs):
+    """The README's three nodes, without S3 and NBD."""
+    has_tls = uses_arrays = False
+
+    def master_dir(self, machine) -> pathlib.Path:
+        return machine.data
+
+    def start_node(self, machine) -> None:
+        self.serve(machine, self.dfs, 'server', f'-dir={machine.data}', '-fs', f'-master.peers={self.masters}', *self.node_options(machine))
 
 
 class DfsJournal(Dfs):

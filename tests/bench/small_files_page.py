@@ -21,7 +21,7 @@ PAGE = """# Many small files
 
 ## Method
 
-Each system has three nodes and three replicas. dfs has keys, TLS and `-volume.journalDir`, and flushes every change on its replicas.
+Each system has three nodes and three replicas. dfs has default options, so it encrypts, and flushes every change on its replicas.
 MooseFS has no encryption, and flushes nothing, not even for `fsync`. Three mounts stand for three hosts. {versions}
 
 The systems take turns, and start empty in each of {options.rounds} round(s). Each rests for {start_rest_s} s first, because dfs may move

@@ -43,7 +43,7 @@ class Counted:
         return int.from_bytes(self.counter.read_bytes(), sys.byteorder)
 
 
-class Dfs(Counted, production_systems.DfsJournal):
+class Dfs(Counted, production_systems.DfsDefault):
     title = 'dfs'
 
 
