@@ -287,7 +287,7 @@ unit: $(UNIT_BIN) ## run the unit tests (a minute or two)
 test: TIER = quick
 test: ## run the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
 test-slow: TIER = slow
-test-slow: ## run what a release needs after the gate; PART=K/N runs a part, RESUME=1 continues
+test-slow: ## run what a release needs after the gate (an hour); PART=K/N runs a part, RESUME=1 continues
 test test-slow: test-deps
 	@$(MAKE) --no-print-directory test-here TIER=$(TIER)
 
@@ -296,7 +296,7 @@ test-deps: deps build/prometheus/usr/bin/prometheus
 # A stage that fails ends the run.  `make test` mostly waits, so the sanitized programs are built beside it; the last stage shows the
 # errors of that build.  The pipe carries nothing, but unlike `&` it lets an interrupt end both commands.  Durations
 # are recorded without that load.
-gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and some C tests under AddressSanitizer (40 minutes)
+gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and some C tests under AddressSanitizer (30 minutes)
 	@$(SUBMAKE) dfs
 	@$(RUN_TESTS) --tier lint
 	@$(if $(RECORD),,nice -n 19 $(MAKE) asan-programs TIER=gate >/dev/null 2>&1 |) \
