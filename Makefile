@@ -287,7 +287,7 @@ unit: $(UNIT_BIN) ## run the unit tests (a minute or two)
 test: TIER = quick
 test: ## run the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
 test-slow: TIER = slow
-test-slow: ## run what a release needs after the gate (an hour); PART=K/N runs a part, RESUME=1 continues
+test-slow: ## run what a release needs after the gate (75 minutes); PART=K/N runs a part, RESUME=1 continues
 test test-slow: test-deps
 	@$(MAKE) --no-print-directory test-here TIER=$(TIER)
 
