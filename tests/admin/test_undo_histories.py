@@ -33,6 +33,7 @@ class Model:
 
     def __init__(self):
         self.live, self.losses, self.undone, self.written = {}, [], set(), {}
+        self.reverted = set()  # the losses whose content an undo has brought back
 
     def change(self, name, content, now, is_undo=False):
         """A content of None removes the name."""
@@ -44,6 +45,7 @@ class Model:
         if content is not None:
             self.live[name] = content
             self.written.setdefault(content, now)
+        self.reverted.update(x for x in self.losses if is_undo and x.content == content)
         (self.undone.add if is_undo else self.undone.discard)(name)
 
     def after_undo_of_name(self, name):
@@ -55,7 +57,8 @@ class Model:
         ends = [end for end in sorted({x.time for x in removals}, reverse=True)
                 if end >= since and all(x.is_young for x in removals if x.time > end)]
         assert ends or not removals, f'the run begins after the last removal, at {since}'
-        return [{x.name: x.content for x in removals if since <= x.time <= end and x.name not in self.live} for end in ends] or [{}]
+        pending = [x for x in removals if x.name not in self.live and x not in self.reverted]
+        return [{x.name: x.content for x in pending if since <= x.time <= end} for end in ends] or [{}]
 
     def after_undo_since(self, since):
         return {x.name: x.content for x in reversed(self.losses) if x.time >= since}
