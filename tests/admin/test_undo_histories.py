@@ -57,8 +57,8 @@ class Model:
         ends = [end for end in sorted({x.time for x in removals}, reverse=True)
                 if end >= since and all(x.is_young for x in removals if x.time > end)]
         assert ends or not removals, f'the run begins after the last removal, at {since}'
-        pending = [x for x in removals if x.name not in self.live and x not in self.reverted]
-        return [{x.name: x.content for x in pending if since <= x.time <= end} for end in ends] or [{}]
+        runs = [{x.name: x for x in removals if since <= x.time <= end and x.name not in self.live} for end in ends]
+        return [{name: last.content for name, last in run.items() if last not in self.reverted} for run in runs] or [{}]
 
     def after_undo_since(self, since):
         return {x.name: x.content for x in reversed(self.losses) if x.time >= since}

@@ -4,7 +4,8 @@ only remedy that it knows is to undo a physical cause, and only after the status
 The rules:
 - The advice leads to a healthy status.  Then every name reads back, unless its loss was accepted, and every node accepts writes.
 - No loss is accepted unless the data of two nodes was destroyed.  A command covers only what it names, and only the latest writes.
-- While a missing or forgotten directory is named, the status does not suggest giving up journals, unless each such directory is both.
+- While a missing or forgotten directory is named, the status does not suggest giving up journals, unless every node lacks both
+  its SSD and -journalDir.
 - While one node has a fault, the others accept writes.
 - No node writes below an empty mount point."""
 import collections
@@ -111,7 +112,7 @@ class HostOperator(AdvisedOperator):
         findings += [f'{node.host}: ' + '\n'.join(x for x in node.warnings() if x.startswith('E')) for node in failed]
         self.show('\n'.join(findings) or status_text)
         if named := [event for event in self.causes if any(map(event.is_named_in, findings))]:
-            is_hiding = any(x.hides_volumes for x in named) and any(node.can_name_absent_dir() for node in self.site.nodes)
+            is_hiding = any(x.hides_volumes for x in named) and not all(node.has_given_up_ssd() for node in self.site.nodes)
             if is_hiding and any('-force' in words and 'node' not in words for words in advice_in(status_text)):
                 self.fail(f'the status suggests giving up journals that an absent directory may hold: {status_text}')
             self.undo(named)

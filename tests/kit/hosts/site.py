@@ -51,10 +51,9 @@ class Host(S3Server):
         self.data = ','.join(self.data_dirs[:-1] if '-dir' in self.forgotten else self.data_dirs)
         return [word for word in super().command_line(*options) if word.partition('=')[0] not in self.forgotten - {'-dir'}]
 
-    def can_name_absent_dir(self) -> bool:
-        """A directory whose disk and option are both gone looks like one that the operator has declared lost, as the manual advises."""
-        options = None, '-dir', '-volume.journalDir'
-        return any(disk.is_present == (option in self.forgotten) for disk, option in zip((*self.data_disks, self.ssd), options))
+    def has_given_up_ssd(self) -> bool:
+        """Without both the SSD and its option, a node looks as the manual leaves it after the loss of all SSDs."""
+        return not self.ssd.is_present and '-volume.journalDir' in self.forgotten
 
     def boot(self) -> None:
         for disk in *self.data_disks, self.ssd:
