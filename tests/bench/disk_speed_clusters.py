@@ -127,7 +127,7 @@ class Measured(production_systems.System):
 
 
 class OneNode(Measured):
-    """With default options, as in bench/RESULTS.md."""
+    """Without configured keys and certificates, as in bench/RESULTS.md."""
 
     def join(self, machines):
         node, = machines

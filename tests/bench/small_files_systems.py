@@ -53,7 +53,7 @@ class Writeback(Dfs):
 
 
 class Baseline(Counted, production_systems.BaselineJournal):
-    title = 'baseline'
+    title = 'baseline with `-volume.journalDir`'
 
 
 class Moosefs(Counted, production_systems.Moosefs):
