@@ -31,9 +31,9 @@ Loss = collections.namedtuple('Loss', 'name content time is_removal is_young')
 class Model:
     """A time is that of an episode, which is either an undo, or changes without a pause."""
 
-    def __init__(self):
+    def __init__(self, keeps_restored):
         self.live, self.losses, self.undone, self.written = {}, [], set(), {}
-        self.reverted = set()  # the losses whose content an undo has brought back
+        self.keeps_restored, self.reverted = keeps_restored, set()  # the latter are the losses that an undo has taken from the trash
 
     def change(self, name, content, now, is_undo=False):
         """A content of None removes the name."""
@@ -45,7 +45,8 @@ class Model:
         if content is not None:
             self.live[name] = content
             self.written.setdefault(content, now)
-        self.reverted.update(x for x in self.losses if is_undo and x.content == content)
+        if is_undo and not self.keeps_restored:
+            self.reverted.update(x for x in self.losses if x.content == content)
         (self.undone.add if is_undo else self.undone.discard)(name)
 
     def after_undo_of_name(self, name):
@@ -230,7 +231,7 @@ class Mismatch(Exception):
 
 class History:
     def __init__(self, place, rng):
-        self.place, self.rng, self.model, self.notes = place, rng, Model(), []
+        self.place, self.rng, self.model, self.notes = place, rng, Model(keeps_restored=isinstance(place, Objects)), []
         self.contents = (str(x).encode() for x in itertools.count(1))
         self.times, self.now, self.restored = [], 0, 0  # `times` are those since the last undo, which is the first
 
